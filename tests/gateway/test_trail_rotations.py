@@ -78,8 +78,9 @@ class Writers:
     def have_reached(self, ledger):
         for process in self.follower, self.gateway:
             assert process.poll() is None, process.log.read_text()
-        keys = [f"quorate scan --ledger {ledger} --prefix events/{stream}/ --limit 1" for stream in ("file", "sdk")]
-        return all("events/" in self.work.run(command, None).stdout for command in keys)
+        time.sleep(0.1)
+        keys = self.work.run(f"quorate scan --ledger {ledger} --prefix events/ --keys-only", None).stdout
+        return "events/file/" in keys and "events/sdk/" in keys
 
     def stop(self):
         self.stopping.set()
@@ -116,7 +117,7 @@ def is_ready(node):
 
 
 def rotate_with_kills(work, writers):
-    chance, kills, duration = random.Random(SEED), Counter(), 0.5
+    chance, kills, durations = random.Random(SEED), Counter(), []
     current = "audit"
     for number in range(ROTATIONS):
         eventually(lambda: writers.have_reached(current))  # noqa: B023
@@ -124,6 +125,8 @@ def rotate_with_kills(work, writers):
         victim = "node" if number % 12 == 3 else ["follower", "gateway", "rotation", "rotation"][number % 4]
         kill_node = kill_leader(work) if victim == "node" else None
         started, rotation = time.monotonic(), work.start(ROTATE)
+        # The shortest run only rotated, and the latest may also have archived.
+        duration = chance.choice([min(durations), durations[-1]]) if durations else 0.2
         time.sleep(chance.uniform(0.1, 1) * duration)
         is_during = rotation.poll() is None
         if victim == "follower":
@@ -139,10 +142,11 @@ def rotate_with_kills(work, writers):
         code = rotation.wait(timeout=120)
         if victim in ("follower", "gateway"):
             assert code == 0, rotation.stdout.read() + rotation.log.read_text()
-            duration = min(duration, time.monotonic() - started) if number else time.monotonic() - started
+            durations.append(time.monotonic() - started)
         kills[victim] += is_during
         # The next run of the timer completes whatever was interrupted.
         if code != 0:
+            kills["failed runs"] += code > 0
             resumed = work.json(MAINTAIN.format(every="1d", keep="65s"))
             kills["interrupted after the freeze"] += len(resumed["completed"])
             if resumed["current"] == current:
