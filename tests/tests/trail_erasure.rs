@@ -74,7 +74,7 @@ async fn erased_values_leave_the_archives_of_a_hardened_trail() {
     as_eraser(&format!("quorate erase --from b.csv {CONFIRM}"), 1, "at least 0 of 1 value");
     as_eraser(&format!("quorate erase --from a.csv {CONFIRM}"), 1, "ledger default: the nodes hold");
 
-    run("quorate ledger drop default --archive early --i-understand default", 10, "its trail has erased: 1");
+    run("quorate ledger drop default --archive early --i-understand default", 10, "trail has erased: 1");
     run(
         "quorate ledger archive default --to archive && quorate ledger drop default --archive archive --i-understand default",
         0,
