@@ -400,7 +400,7 @@ impl Follower {
     fn check_previous(&mut self, listing: &Listing) {
         let Some(position) = self.position.filter(|_| self.current.is_none()) else { return };
         // One that was created later is a copy, which may have been incomplete.
-        let Some(previous) = position.previous.filter(|it| it.created_ns < position.created_ns) else {
+        let Some(previous) = position.previous.filter(|it| it.created_ns <= position.created_ns) else {
             return;
         };
         let mut same = listing.rotated().iter().filter(|entry| entry.is_certainly(&previous));

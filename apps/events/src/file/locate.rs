@@ -275,8 +275,13 @@ impl Search<'_> {
             return Ok((place, None));
         }
         let was_empty = finished.last.filter(|last| last.length == 0);
-        let is_unread =
-            |entry: &Entry| [was_empty, finished.next].iter().flatten().any(|it| entry.is_certainly(it));
+        // Lines that were added to it during its rotation do not change the time that compression gives it.
+        let has_grown =
+            |entry: &Entry, last: Stamp| entry.is_certainly(&last) || entry.modified_ns == last.modified_ns;
+        let is_unread = |entry: &Entry| {
+            was_empty.is_some_and(|last| has_grown(entry, last))
+                || finished.next.is_some_and(|next| entry.is_certainly(&next))
+        };
         if let Some(index) = listing.rotated().iter().position(is_unread) {
             return Ok((Place::Before(index), None));
         }

@@ -209,9 +209,10 @@ async fn a_missing_rotated_file_and_late_lines_are_reported() {
     logs.write("app.log", "3\n");
     let error = append(&stream, &logs.options()).await.unwrap_err().to_string();
     assert!(error.contains("app.log.1 is missing"), "{error}");
-    fs::remove_file(logs.path("app.log.1")).unwrap();
-    logs.write("app.log.2", "1\n");
-    logs.write("app.log.1", "2\n");
+    for (name, text) in [("app.log.2", "1\n"), ("app.log.1", "2\n"), ("app.log", "3\n")] {
+        logs.write("new", text);
+        logs.rename("new", name);
+    }
     append(&stream, &logs.options()).await.unwrap();
     assert_eq!(stream.text().await, numbers(0..4));
 
@@ -267,8 +268,10 @@ async fn an_idle_position_survives_rotations_and_can_be_ignored() {
     let logs = Logs::new("secret\n");
     let (_, last) = append(&stream, &logs.options()).await.unwrap().keys.unwrap();
     stream.erase(last).await;
-    stream.cluster.cut_over(&stream.cluster.cut_over("default"));
-    complete_rotations(&Trail::open(&stream.ledger).await.unwrap()).await.unwrap();
+    for ledger in ["default", "default.trail.000002"] {
+        stream.cluster.cut_over(ledger);
+        complete_rotations(&Trail::open(&stream.ledger).await.unwrap()).await.unwrap();
+    }
     logs.extend("app.log", "later\n");
     append(&stream, &logs.options()).await.unwrap();
     assert_eq!(stream.text().await, "later\n");

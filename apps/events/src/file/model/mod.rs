@@ -28,7 +28,7 @@ use crate::options::{FileOptions, UnfinishedLine};
 
 const SEEDS: u64 = 150;
 /// These once found a bug.
-const REGRESSIONS: [u64; 5] = [258, 375, 793, 1_587, 1_961];
+const REGRESSIONS: [u64; 6] = [258, 375, 793, 1_518, 1_587, 1_961];
 const ACTIONS: usize = 150;
 
 struct Run {
