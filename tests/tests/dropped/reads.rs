@@ -134,7 +134,8 @@ fn offline(cluster: &Cluster, shell: &Shell) {
     read("scan -l old", 0, "late");
     let checkpoint = cluster.path().join("moved/old/checkpoint");
     let signed = fs::read_to_string(&checkpoint).unwrap();
-    let unsigned: String = signed.split_inclusive('\n').filter(|line| !line.contains("node-1")).collect();
+    let unsigned: String = signed.split_inclusive('\n').filter(|line| !line.contains("node/1 ")).collect();
+    assert_ne!(signed, unsigned);
     fs::write(checkpoint, unsigned).unwrap();
     read("get -l old a", 10, "");
 }
