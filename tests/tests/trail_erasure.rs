@@ -227,6 +227,7 @@ fn the_documented_erasure_finds_numbers_and_text_and_fails_if_its_query_fails() 
 
     run(&format!("{} | {erase}", query.replace("events", "missing")), 2, "may have failed");
     run(&format!("{query} | head -n -3 | {erase}"), 2, "nothing was erased");
+    run(&format!("quorate erase --from /dev/null {CONFIRM}"), 0, "the list has no text");
     run(&format!("true | {erase} --allow-empty"), 0, "nothing to erase");
     run(&format!("{} | {erase} --dry-run", query.replace("-o json", "--format csv")), 0, "failed halfway");
     run(&format!("{query} | {erase}"), 0, "erased 2 values");

@@ -141,12 +141,15 @@ fn read_list(path: &Path, args: &Args, key_as: KeyAs, output: Output) -> Result<
         false => retention::read_rows(File::open(path).map_err(CliError::io("read", path))?, &decode_key)?,
     };
     match list.form {
-        ListForm::Blank if !args.allow_empty => {
+        ListForm::Blank if args.allow_empty => {}
+        ListForm::Blank if is_piped => {
             return Err(CliError::usage(
                 "nothing was erased: the list has no text at all, so the command that wrote it may have failed",
                 "write the list with `quorate sql -o json`, whose result is never blank; --allow-empty accepts a blank list",
             ));
         }
+        // A script that writes the list to a file has seen the exit code of its query.
+        ListForm::Blank => output.warn("the list has no text at all; check that the command that wrote it succeeded"),
         ListForm::Lines if is_piped => output.warn(
             "CSV and JSON Lines look complete even if the command that wrote them failed halfway; check its exit code, or use \
              `quorate sql -o json`",
