@@ -176,7 +176,8 @@ fn converts_format_1_and_follows_a_trail(shell: &Shell, postgres: &Postgres) {
     run(
         &operator,
         0,
-        r#"quorate trail create default && quorate trail rotate default && quorate append '{"user": "later"}'"#,
+        r#"quorate ledger create default.trail && quorate trail rotate default --ignore-notary-records &&
+        quorate append '{"user": "later"}'"#,
     );
     wait_for(postgres, "SELECT ledger FROM events WHERE json ->> 'user' = 'later'", "default.trail.000002");
     for (query, expected) in sample::cases("queries.txt") {
