@@ -192,7 +192,8 @@ fn converts_format_1_and_follows_a_trail(shell: &Shell, postgres: &Postgres) {
 
     let select = "SELECT ledger, key, revision FROM events WHERE CAST(json ->> 'user' AS TEXT) = ?";
     let erase = "quorate erase --from - --i-understand default --max 6";
-    run(&operator, 0, &format!(r#"quorate sql "{select}" --param 4711 -o json | {erase}"#));
+    // The exit code reports that the nodes still hold the values.
+    run(&operator, 1, &format!(r#"quorate sql "{select}" --param 4711 -o json | {erase}"#));
     let erased = "SELECT count(*) FROM operations WHERE erased_in IS NOT NULL AND num_nonnulls(value, json, normalised_json) = 0";
     wait_for(postgres, erased, "6");
     assert_eq!(warnings(), "[]");
