@@ -1,6 +1,7 @@
 //! Reads a stream in the order of the log, through all ledgers of a trail. No event can be withheld: a missing value needs the proof of
 //! its erasure.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -54,6 +55,8 @@ pub enum Start {
 pub struct Reader {
     trail: Trail,
     erasures: Erasures,
+    /// See [`Reader::with_erased`].
+    erased_in_first: BTreeSet<(LogIndex, u32)>,
     prefix: String,
     follow: bool,
     /// The position in the trail of the ledger that is being read.
@@ -81,9 +84,7 @@ impl Reader {
         start: Start,
         follow: bool,
     ) -> Result<Self, Error> {
-        let is_offline = ledger.client().is_offline();
-        let trail = if is_offline { Trail::single(ledger) } else { Box::pin(Trail::open(ledger)).await? };
-        Self::in_trail(trail, stream, start, follow).await
+        Self::in_trail(Box::pin(Trail::open(ledger)).await?, stream, start, follow).await
     }
 
     /// The same for a trail that is already open, or a [single](Trail::single) ledger of it.
@@ -111,6 +112,7 @@ impl Reader {
         let mut reader = Self {
             trail,
             erasures: Erasures::default(),
+            erased_in_first: BTreeSet::new(),
             prefix,
             follow,
             member,
@@ -123,6 +125,13 @@ impl Reader {
         };
         Box::pin(reader.enter(member, next)).await?;
         Ok(reader)
+    }
+
+    /// Treats these puts of the first ledger as erased, by log index and position in the transaction. An offline reader has no control
+    /// ledger, so its caller must verify the proofs of erasure that the archive holds.
+    #[must_use]
+    pub fn with_erased(self, puts: BTreeSet<(LogIndex, u32)>) -> Self {
+        Self { erased_in_first: puts, ..self }
     }
 
     /// Returns the events of the next transaction, or `None` at the end.
@@ -177,7 +186,7 @@ impl Reader {
     }
 
     async fn update_erasures(&mut self) -> Result<bool, Error> {
-        Ok(!self.trail.client().is_offline() && self.erasures.update(&self.trail).await?)
+        Ok(self.erasures.update(&self.trail).await?)
     }
 
     /// Returns `None` at the end of this ledger.
@@ -263,7 +272,9 @@ impl Reader {
         let has_erasures = self.erasures.in_ledger(ledger.name()).next().is_some();
         let mut missing = Vec::new();
         for put in puts {
-            if has_erasures && self.erasures.erased_at(&EventRef::of(ledger.name(), index, put)).is_some() {
+            let is_recorded =
+                has_erasures && self.erasures.erased_at(&EventRef::of(ledger.name(), index, put)).is_some();
+            if is_recorded || (self.member == 0 && self.erased_in_first.contains(&(index, put.position))) {
                 put.value = None;
             } else if put.value.is_none() {
                 missing.push(put);

@@ -1,10 +1,11 @@
 //! `quorate events`: the events of a stream, in the order of the log.
 
+use std::collections::BTreeSet;
 use std::io::{self, IsTerminal as _};
 
-use quorate_client::EventStream;
+use quorate_admin::backup::proven_erasures;
+use quorate_client::{EventStream, LogIndex};
 use quorate_events::{Event, Reader, Start};
-use quorate_trail::Trail;
 use serde::Serialize;
 
 use crate::args::{ArchiveArgs, Global, Position, TrailArgs};
@@ -75,10 +76,28 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     if args.raw && global.output().is_document() {
         return Err(CliError::usage("--raw prints no documents", "omit either --raw or -o"));
     }
-    reading(global, &args.archive, async |session| read(session, args).await)
+    reading(global, &args.archive, async |session| read(global, session, args).await)
 }
 
-async fn read(session: &Session, args: &Args) -> Result<Exit, CliError> {
+/// With `--offline`, the erasures in a trail are known only from the proofs that the archive holds.
+fn erased_in_archive(
+    global: &Global,
+    session: &Session,
+    archive: &ArchiveArgs,
+) -> Result<BTreeSet<(LogIndex, u32)>, CliError> {
+    let Some(location) = archive.offline() else { return Ok(BTreeSet::new()) };
+    let export = archive.read()?.export(location, &global.ledger_name()?)?;
+    let (policy, _) = global.archive_policy(export.policy(), |policy| export.policy_over(policy))?;
+    let proven = proven_erasures(&export, Some(&[policy]))?;
+    if proven.unverified > 0 {
+        session
+            .output
+            .warn("the archive has proofs of erasure that are damaged, or that this policy does not accept");
+    }
+    Ok(proven.values)
+}
+
+async fn read(global: &Global, session: &Session, args: &Args) -> Result<Exit, CliError> {
     // Without --follow, a signal ends the process, so that a partial list does not look like a success.
     let mut stop = args.follow.then(StopSignal::listen).transpose()?;
     let start = match (&args.after, args.from) {
@@ -86,12 +105,9 @@ async fn read(session: &Session, args: &Args) -> Result<Exit, CliError> {
         (None, Position::Index(index)) => Start::At(index),
         (None, Position::Time(time)) => Start::Since(time),
     };
-    let trail = if session.client.is_offline() {
-        Trail::single(&session.ledger)
-    } else {
-        args.trail.open(&session.ledger).await?
-    };
-    let mut reader = Reader::in_trail(trail, &args.stream, start, args.follow).await?;
+    let trail = args.trail.open(&session.ledger).await?;
+    let erased = erased_in_archive(global, session, &args.archive)?;
+    let mut reader = Reader::in_trail(trail, &args.stream, start, args.follow).await?.with_erased(erased);
     let limit = args.limit.map_or(usize::MAX, usize::from);
     let (mut shown, mut erased, mut last) = (0, 0, None::<Event>);
     let result = loop {
