@@ -3,8 +3,9 @@
 use pyo3::IntoPyObject;
 use quorate_client::{
     Bytes, Committed, Entry, HistoryEntry, KeyState, LogIndex, Micros, OpKind, OperationRecord, Read,
-    Revision, TransactionRecord, Value,
+    Receipt, Revision, TransactionRecord, Value,
 };
+use quorate_trail::Appended;
 
 /// The media type of a value, and its attributes.
 #[derive(IntoPyObject, Default)]
@@ -93,6 +94,22 @@ pub(crate) fn committed(committed: &Committed, receipt: bool) -> CommittedAnswer
         committed.known,
         receipt.then(|| committed.receipt()).flatten().map(|receipt| receipt.to_string()),
     )
+}
+
+/// The transaction, the keys of its events, and the ledger that contains them.
+pub(crate) fn appended(
+    appended: Appended,
+    receipt: Option<Receipt>,
+) -> (CommittedAnswer, Vec<Bytes>, String) {
+    let committed = CommittedAnswer(
+        appended.index.get(),
+        appended.size.get(),
+        appended.time.get(),
+        vec![Revision::FIRST.get(); appended.keys.len()],
+        appended.known,
+        receipt.map(|receipt| receipt.to_string()),
+    );
+    (committed, appended.keys, appended.ledger.name().to_owned())
 }
 
 pub(crate) fn transaction(record: TransactionRecord) -> TransactionAnswer {

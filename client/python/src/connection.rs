@@ -11,6 +11,7 @@ use pyo3::prelude::*;
 use quorate_client::quorate_core::text::restore;
 use quorate_client::{ApiKey, ApiKeyError, Client, ClientBuilder, Ledger, Policy};
 use quorate_context::{ContextError, Trust, endpoint_list, variables};
+use quorate_trail::Route;
 use tokio::sync::watch;
 
 use crate::calls::runtime;
@@ -85,6 +86,7 @@ pub(crate) struct Connection {
 struct Made {
     client: Client,
     ledgers: Mutex<BTreeMap<String, Ledger>>,
+    routes: Mutex<BTreeMap<String, Route>>,
 }
 
 impl Connection {
@@ -118,12 +120,20 @@ impl Connection {
         Ok(ledgers.entry(name.to_owned()).or_insert(made.client.ledger(name)).clone())
     }
 
+    /// The route to the current ledger of the trail with this name.
+    pub(crate) fn route(&self, py: Python<'_>, name: &str) -> PyResult<Route> {
+        let made = self.made(py)?;
+        let mut routes = made.routes.lock().unwrap_or_else(PoisonError::into_inner);
+        Ok(routes.entry(name.to_owned()).or_insert_with(|| Route::new(&made.client.ledger(name))).clone())
+    }
+
     fn made(&self, py: Python<'_>) -> PyResult<Arc<Made>> {
         self.check_open(py)?;
         let _entered = runtime()?.enter();
         let make = || {
             let client = self.files.reload(self.builder.clone().on_warning(warnings::collector())).build();
-            client.map(|client| Arc::new(Made { client, ledgers: Mutex::default() }))
+            client
+                .map(|client| Arc::new(Made { client, ledgers: Mutex::default(), routes: Mutex::default() }))
         };
         self.made.get(make).map_err(|error| to_python(py, &error))
     }

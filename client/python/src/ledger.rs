@@ -5,8 +5,10 @@ use std::sync::Arc;
 use pyo3::prelude::*;
 use quorate_client::quorate_core::state_tree::Query;
 use quorate_client::{
-    Bytes, Client, Ledger as Inner, LogIndex, Micros, PutOptions, ReadOptions, Transaction as Sent, Wait,
+    Bytes, Client, EventStream, Ledger as Inner, LogIndex, Micros, PutOptions, ReadOptions,
+    Transaction as Sent, Wait,
 };
+use quorate_trail::AppendOptions;
 
 use crate::answers;
 use crate::calls::Call;
@@ -121,12 +123,19 @@ impl Ledger {
         content_type: Option<String>,
         committing: Committing,
     ) -> PyResult<Call> {
-        let (ledger, receipt) = (self.open(py)?, committing.3);
-        let sent = with_options(Sent::new(), committing)?;
-        let options = PutOptions { content_type, ..PutOptions::new() };
+        let route = self.connection.route(py, &self.name)?;
+        let (idempotency_key, timeout, certified, wants_receipt) = committing;
+        let options = AppendOptions {
+            put: PutOptions { content_type, ..PutOptions::new() },
+            idempotency_key,
+            timeout: timeout.map(seconds).transpose()?,
+            wait: if certified { Wait::Certified } else { Wait::Committed },
+        };
+        let events: Vec<Bytes> = events.into_iter().map(Bytes::from).collect();
         Ok(Call::new(async move {
-            let appended = ledger.append_with(&stream, events, options, sent).await?;
-            Ok((answers::committed(&appended.committed, receipt), appended.keys))
+            let appended = route.append(&EventStream::new(&stream)?, &events, &options).await?;
+            let receipt = if wants_receipt { appended.receipt().await? } else { None };
+            Ok(answers::appended(appended, receipt))
         }))
     }
 

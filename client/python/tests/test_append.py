@@ -16,6 +16,7 @@ def test_events_get_keys_in_order(ledger_name: str) -> None:
     assert tuple(entry.key for entry in entries) == first.keys + second.keys
     assert entries[0].content_type == "text/plain"
     assert first.receipt
+    assert first.ledger == second.ledger == ledger_name
 
 
 def test_a_repeated_call_appends_nothing(ledger_name: str) -> None:

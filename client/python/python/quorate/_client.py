@@ -215,6 +215,8 @@ class Ledger:
     ) -> Appended:
         """Append 1 to 4,096 events to a stream, in order and in one transaction. Their keys are ``events/STREAM/ID``.
 
+        If the ledger starts a trail, the events go to the trail's current ledger, which the result names.
+
         >>> len(ledger.append("ada logged in", "bob logged in", stream="logins").keys)
         2
         """

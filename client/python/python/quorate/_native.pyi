@@ -100,7 +100,7 @@ class Ledger:
         events: Sequence[bytes],
         content_type: str | None,
         committing: tuple[bytes | None, float | None, bool, bool],
-    ) -> Call[tuple[CommittedAnswer, list[bytes]]]: ...
+    ) -> Call[tuple[CommittedAnswer, list[bytes], str]]: ...
     def scan(
         self,
         convert: Callable[[EntryAnswer], _T],

@@ -120,6 +120,8 @@ class Appended(Committed):
 
     keys: tuple[bytes, ...]
     """The key of each event, in order."""
+    ledger: str = ""
+    """The ledger that contains them. In a trail, it is the one that was current."""
 
 
 @dataclass(frozen=True)
@@ -247,10 +249,10 @@ def committed(answer: "_shapes.CommittedAnswer") -> Committed:
     return Committed(index, size, time_of(time), tuple(revisions), known, receipt)
 
 
-def appended(answer: "tuple[_shapes.CommittedAnswer, list[bytes]]") -> Appended:
+def appended(answer: "tuple[_shapes.CommittedAnswer, list[bytes], str]") -> Appended:
     """Name the parts of an answer."""
-    (index, size, time, revisions, known, receipt), keys = answer
-    return Appended(index, size, time_of(time), tuple(revisions), known, receipt, tuple(keys))
+    (index, size, time, revisions, known, receipt), keys, ledger = answer
+    return Appended(index, size, time_of(time), tuple(revisions), known, receipt, tuple(keys), ledger)
 
 
 def transaction_record(answer: "_shapes.TransactionAnswer") -> TransactionRecord:
