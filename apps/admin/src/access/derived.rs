@@ -95,7 +95,7 @@ mod tests {
 
     fn grants(text: &str) -> Vec<Grant> {
         let grant = |text: &str| {
-            let words: Vec<_> = text.split(' ').chain([""]).map(str::to_owned).collect();
+            let words: Vec<_> = text.split(' ').chain(["", ""]).map(str::to_owned).collect();
             Grant { role: words[0].clone(), ledger: words[1].clone(), key_prefix: words[2].clone().into() }
         };
         text.split_terminator(", ").map(grant).collect()
