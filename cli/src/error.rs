@@ -394,9 +394,10 @@ fn client_advice(error: &ClientError) -> (Exit, &'static str) {
         ClientError::Rejected(why) if why.reason == "unknown_ledger" => (Exit::NotFound, LEDGERS),
         error if error.is_dropped() => (Exit::Frozen, DROPPED),
         error if let Some(next) = authority_advice(error) => (Exit::Error, next),
-        error if error.is_missing_from_archive() => {
-            (Exit::Error, "`quorate ledger verify LOCATION` checks that an erasure accounts for every missing value")
-        }
+        error if error.is_missing_from_archive() => (
+            Exit::Error,
+            "`quorate ledger verify LOCATION` checks that an erasure accounts for every missing value",
+        ),
         ClientError::Rejected(why) if why.reason == "archive_unreadable" => (
             Exit::Error,
             "if the archive has moved, give --archive LOCATION; if it is encrypted, --identity FILE",

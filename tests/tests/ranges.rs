@@ -11,7 +11,6 @@ use quorate_tests::{
     house,
     shell::{Ran, Shell, operate},
 };
-use quorate_time::clock;
 use serde_json::Value;
 
 use crate::access::done;
@@ -97,8 +96,10 @@ async fn the_range_of_a_trail_includes_its_archives() {
     operator("trail create audit");
     let ledger = cluster.client("trust").ledger("audit");
     // A drop waits until no write can be retried.
-    let briefly =
-        || Transaction::new().not_after(Micros::new(quorate_tests::clock::micros_from_now(Duration::from_secs(4))));
+    let briefly = || {
+        Transaction::new()
+            .not_after(Micros::new(quorate_tests::clock::micros_from_now(Duration::from_secs(4))))
+    };
     ledger.commit(briefly().put("kept", "january").put("secret", "hidden")).await.unwrap();
     operator("policy export --ledger audit --out ledger.policy");
     operator("export --ledger audit --out first.csv");

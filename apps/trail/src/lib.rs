@@ -9,8 +9,8 @@
 //!
 //! `quorate_admin::trail` has the operations that need an administrator.
 
-mod erasure_proof;
 mod append;
+mod erasure_proof;
 mod erasures;
 mod error;
 mod handover;
@@ -20,8 +20,8 @@ pub mod offline;
 mod route;
 mod trail;
 
-pub use erasure_proof::ErasureProof;
 pub use append::{AppendOptions, Appended, Lookup, find_request};
+pub use erasure_proof::ErasureProof;
 pub use erasures::{Erasures, EventRef};
 pub use error::Error;
 pub use handover::{Carried, CarriedPosition, MAX_POSITION_BYTES, complete_rotations};

@@ -130,21 +130,23 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         Command::Show => show(global, &files, &policy),
         Command::Membership { paths } => membership::run(global, paths),
         Command::Publish { out, keep_policy } => publish::run(global, out, *keep_policy),
-        Command::Export { out, follow, accept_weaker, trail } => match policy_files::for_ledger(&policy, ledger) {
-            Some(policy) if !follow && !trail => export(global, policy, out.as_deref()),
-            _ => online(global, async |session| {
-                let policy = match follow {
-                    true => follow::current_policy(global, session, *accept_weaker).await?,
-                    false => Policy::clone(&*session.ledger.policy().await?),
-                };
-                if *trail {
-                    return export(global, Ok(trail::policy(session, &policy).await?), out.as_deref());
-                }
-                let policy = policy_files::for_ledger(&policy, ledger)
-                    .ok_or_else(|| CliError::other("the policy of the ledger does not list its log"))?;
-                export(global, policy, out.as_deref())
-            }),
-        },
+        Command::Export { out, follow, accept_weaker, trail } => {
+            match policy_files::for_ledger(&policy, ledger) {
+                Some(policy) if !follow && !trail => export(global, policy, out.as_deref()),
+                _ => online(global, async |session| {
+                    let policy = match follow {
+                        true => follow::current_policy(global, session, *accept_weaker).await?,
+                        false => Policy::clone(&*session.ledger.policy().await?),
+                    };
+                    if *trail {
+                        return export(global, Ok(trail::policy(session, &policy).await?), out.as_deref());
+                    }
+                    let policy = policy_files::for_ledger(&policy, ledger)
+                        .ok_or_else(|| CliError::other("the policy of the ledger does not list its log"))?;
+                    export(global, policy, out.as_deref())
+                }),
+            }
+        }
     }
 }
 

@@ -32,9 +32,10 @@ impl From<Error> for CliError {
                 Exit::Usage,
                 "give a pattern for the dated files of one log, such as 'server-*.log'; if the log is renamed, give its present name",
             ),
-            Error::RotationIncomplete(_) => {
-                (Exit::Unavailable, "an operator can complete it with `quorate trail maintain`; then repeat the command")
-            }
+            Error::RotationIncomplete(_) => (
+                Exit::Unavailable,
+                "an operator can complete it with `quorate trail maintain`; then repeat the command",
+            ),
             Error::Position { .. } => (Exit::Error, "to append the whole file again, add --from-start"),
             Error::Conflict => (Exit::Error, "stop one of them, or give each file its own --source"),
             Error::Rotated => (Exit::Unavailable, "repeat the command to continue in the next ledger"),

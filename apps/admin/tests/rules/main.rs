@@ -4,5 +4,5 @@
 
 mod builders;
 mod retention;
-mod trail_erasure;
 mod trail;
+mod trail_erasure;
