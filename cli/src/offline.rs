@@ -12,7 +12,6 @@ use quorate_core::name::LedgerName;
 
 use crate::args::Global;
 use crate::error::CliError;
-use crate::membership::unknown_signers;
 
 /// A client for the archive at `location`, and its trust store. The user's policy must accept the archive's checkpoint.
 pub(crate) fn builder(
@@ -47,7 +46,7 @@ pub(crate) fn builder(
     }
     let note = export.note(&name)?;
     if let Some(unknown) = membership.signers().unknown(&note) {
-        return Err(unknown_signers(&membership, location, &unknown));
+        return Err(CliError::UnknownSigners(membership.explain_unknown(location, &unknown)));
     }
     let policy = membership.signers().policy_for_all(std::slice::from_ref(&note)).unwrap_or(&policy);
     policy.certify(note.clone()).map_err(|source| ArchiveError::Policy {
