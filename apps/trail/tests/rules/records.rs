@@ -26,12 +26,13 @@ async fn positions_carry_over_until_they_are_replaced_or_deleted() {
     put(trail.current(), &deleted, "1").await;
     rotate(&cluster, &mut trail).await;
     assert!(matches!(trail.carried_position(&idle).await.unwrap(), Carried::Pending));
+    assert_eq!(complete_rotations(&trail).await.unwrap(), ["default"]);
 
     let active_index = put(trail.current(), &active, "2").await;
     put(trail.current(), &deleted, "2").await;
     trail.current().commit(Transaction::new().delete(deleted.clone())).await.unwrap();
     rotate(&cluster, &mut trail).await;
-    assert_eq!(complete_rotations(&trail).await.unwrap(), ["default", "default.trail.000002"]);
+    assert_eq!(complete_rotations(&trail).await.unwrap(), ["default.trail.000002"]);
     assert!(complete_rotations(&trail).await.unwrap().is_empty());
 
     for (key, expected) in
