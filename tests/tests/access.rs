@@ -226,7 +226,11 @@ fn every_tool_needs_no_more_than_its_role() {
         ("writer", &["put mine v", "bench put --clients 2 --duration 1s --warm-up 0s"][..]),
         (
             "notary",
-            &["notarize k", "authenticate k", "bench mixed --clients 2 --duration 1s --warm-up 0s"][..],
+            &[
+                "notarize k",
+                "authenticate k",
+                "bench mixed --keys 1000 --clients 2 --duration 1s --warm-up 0s",
+            ][..],
         ),
     ] {
         let key = add(&operator, role, role, "*");
