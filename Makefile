@@ -275,8 +275,20 @@ deploy-test: build-all
 web: setup-tests build-console
 	client/web/check $(DEBUG)/quorate
 
-gateway: setup-tests build-all
-	tests/gateway/run $(DEBUG)/quorate
+# In two parts, because as one job this suite would outlast the others that run beside it. Both need the tools to be installed first.
+GATEWAY_SLOW := test_second_year.py test_trail_rotations.py
+
+.PHONY: gateway-tools gateway-main gateway-slow
+gateway: gateway-main gateway-slow
+
+gateway-tools: setup-tests build-all
+	tests/gateway/run $(DEBUG)/quorate --collect-only --quiet
+
+gateway-main: gateway-tools
+	tests/gateway/run $(DEBUG)/quorate $(addprefix --ignore ,$(GATEWAY_SLOW))
+
+gateway-slow: gateway-tools
+	tests/gateway/run $(DEBUG)/quorate $(GATEWAY_SLOW)
 
 python: build-all
 	client/python/check $(DEBUG)/quorate
