@@ -90,13 +90,17 @@ fn location_in(location: &Location, ledger: &LedgerName) -> Result<Location, Buc
     if !matches!(storage.read(&format!("{ledger}/export.json")), Ok(Some(_))) {
         return Ok(location.clone());
     }
-    let below = match location {
-        Location::Directory(path) => Location::Directory(path.join(ledger.as_str())),
+    Ok(below(location, ledger.as_str()))
+}
+
+/// A subdirectory, or a longer prefix in the same bucket.
+pub(crate) fn below(location: &Location, name: &str) -> Location {
+    match location {
+        Location::Directory(path) => Location::Directory(path.join(name)),
         Location::S3 { bucket, prefix } => {
-            Location::S3 { bucket: bucket.clone(), prefix: format!("{prefix}/{ledger}") }
+            Location::S3 { bucket: bucket.clone(), prefix: format!("{prefix}/{name}") }
         }
-    };
-    Ok(below)
+    }
 }
 
 struct Stored {

@@ -12,6 +12,7 @@ mod frozen;
 mod metrics;
 
 pub use archives::Archives;
+pub(crate) use archives::below;
 pub use copy::{LedgerCopy, Progress};
 pub use create::{Backup, create, epoch_proofs};
 pub(crate) use drop::verify_for_drop;

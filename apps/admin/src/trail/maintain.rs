@@ -18,7 +18,7 @@ use super::checks::find;
 use super::error::TrailError;
 use super::rotate::{NotaryRecords, Repaired, check, plan_repair, repair, rotate};
 use super::schedule::Period;
-use crate::backup::BackupError;
+use crate::backup::{BackupError, below};
 use crate::retention::{ArchiveAccess, ArchiveErasures, apply_erasures_in, retire};
 
 /// What [`maintain`] is to do.
@@ -196,13 +196,4 @@ async fn archive_due(
 
 fn short_id(client: &Client) -> &str {
     client.cluster().as_str().rsplit('/').next().unwrap_or_default()
-}
-
-fn below(location: &Location, name: &str) -> Location {
-    match location {
-        Location::Directory(path) => Location::Directory(path.join(name)),
-        Location::S3 { bucket, prefix } => {
-            Location::S3 { bucket: bucket.clone(), prefix: format!("{prefix}/{name}") }
-        }
-    }
 }
