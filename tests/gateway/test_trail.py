@@ -108,3 +108,22 @@ def test_signature_requirements_cover_the_whole_trail(tmp_path):
         work.sh(f"quorate append unsigned --api-key-file {other}", 1)
         assert work.json(f"quorate hardening require-signatures {name} --off")["signed_ledgers"] == []
         assert len(work.json(f"quorate hardening require-signatures {name}")["signed_ledgers"]) == 3
+
+
+def test_a_reader_that_is_denied_the_registry_does_not_take_the_first_ledger_for_the_trail(work):
+    """Nodes deny `_system` to anonymous callers, as a lying node could to anyone."""
+    dev = work.cluster.dev
+    # Beside their originals, the policies would bring a client certificate with them.
+    policies = ",".join(shutil.copy(policy, work.dir) for policy in dev["policies"])
+    work.sh("quorate policy export --out own.policy")
+    connection = f"--endpoints {','.join(dev['endpoints'])} --cacert {dev['cacert']} --policy own.policy,{policies}"
+    events = f'env -i PATH="$PATH" HOME={work.dir}/public quorate events --raw --ledger {work.ledger} {connection}'
+    trail(work, "create")
+    work.sh("quorate access grant anonymous --role reader; quorate append one")
+    try:
+        assert work.run(events).stdout == "one\n"
+        trail(work, "rotate")
+        work.sh("quorate append two")
+        assert "not allowed" in work.sh(events, 1)
+    finally:
+        work.sh("quorate access revoke anonymous --role reader")

@@ -172,11 +172,23 @@ pub async fn rotation_of(client: &Client, ledger: &str) -> Result<Option<Rotatio
             unproven @ (Error::Config(_)
             | Error::Denied { .. }
             | Error::TrustStore(TrustError::FirstContact { .. })),
-        ) => {
-            let claim = client.ledger_info(ledger).await.ok().and_then(|info| info.freeze);
-            let is_rotated = claim.is_some_and(|freeze| names::successor(ledger, &freeze.reason).is_some());
-            if is_rotated { Err(unproven) } else { Ok(None) }
-        }
+        ) => match is_said_to_be_rotated(client, ledger).await {
+            true => Err(unproven),
+            false => Ok(None),
+        },
         Err(error) => Err(error),
     }
+}
+
+/// The listing fails if a node denies `_system`, which a lying node can do to any caller. Every node is then asked for its status.
+async fn is_said_to_be_rotated(client: &Client, ledger: &str) -> bool {
+    if let Ok(info) = client.ledger_info(ledger).await {
+        return info.freeze.is_some_and(|freeze| names::successor(ledger, &freeze.reason).is_some());
+    }
+    // A status does not give the reason for a freeze, so any frozen ledger of a trail counts.
+    let control = names::control(names::split(ledger).0);
+    client.status().await.iter().flat_map(|(_, status)| status).any(|status| {
+        status.ledgers.iter().any(|it| it.name == ledger && it.frozen)
+            && status.ledgers.iter().any(|it| it.name == control)
+    })
 }
