@@ -130,8 +130,8 @@ class Member:
         raise RuntimeError(f"{self.name} has no resident memory: it has ended")
 
     def processor_s(self) -> float:
-        user, system = pathlib.Path(f"/proc/{self.pid}/stat").read_text().rpartition(")")[2].split()[11:13]
-        return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+        # The clock that clock_getcpuclockid(3) returns on Linux. The ticks in /proc are too coarse for an idle node.
+        return time.clock_gettime(~self.pid << 3 | 2)
 
     def written_bytes(self) -> int:
         for line in pathlib.Path(f"/proc/{self.pid}/io").read_text().splitlines():
@@ -192,15 +192,15 @@ class Party:
         for member in self.members:
             member.kill()
 
-    def settle(self) -> float:
+    def settle(self, quiet_s: float = 1) -> float:
         """Waits until the members are idle. Gives the processor seconds of what they still had to do, such as merging files."""
         def used() -> float:
             return sum(member.processor_s() for member in self.members)
 
         def idle() -> bool:
             before = used()
-            time.sleep(1)
-            return used() - before < IDLE_SHARE
+            time.sleep(quiet_s)
+            return used() - before < IDLE_SHARE * quiet_s
 
         begin = used()
         until(idle, "the members are idle", limit=3_600)

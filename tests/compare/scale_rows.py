@@ -1,10 +1,8 @@
-"""The measurements of tests/compare/scale. docs/benchmarking.md describes their methods."""
+"""The measurements of tests/compare/scale on loopback. docs/benchmarking.md describes their methods."""
 
 import argparse
 import concurrent.futures
-import contextlib
 import functools
-import itertools
 import json
 import pathlib
 import shutil
@@ -12,47 +10,26 @@ import statistics
 import subprocess
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any
 
-import distance
 from etcd import Etcd
-from machine import Member, Run, longest_sync_s, port_of, restart_under_load_s, say
+from machine import Member, Run, longest_sync_s, restart_under_load_s, say
 from quorate import Quorate
 from report import mebibytes, medians, rate, seconds
+from runs import THROUGHPUT, alternate, clusters, put, stable_leader
 from scale_table import Results
 from shares import outside
 
-THROUGHPUT = "operations_per_second"
-WAITS = ("committed", "certified")
-GET = ["verified-get", "--keys", "1000"]
 JOIN_WRITERS = ["put", "--clients", "16", "--wait", "certified"]
 JOIN_BASELINE_RUNS = 3
 LIMIT_S = 7_200
 FIRST_WRITES_PER_SECOND = 125
 LOADING_CACHE_BYTES_PER_KEY = 100
-
-
-def put(clients: int, wait: str) -> list[str]:
-    return ["put", "--clients", str(clients), "--wait", wait]
-
-
-def alternate(what: str, rounds: int, first: Callable[[], Run], second: Callable[[], Run]) -> tuple[list[Run], list[Run]]:
-    """The order changes every round, so that a drift of the machine favours neither side."""
-    runs: tuple[list[Run], list[Run]] = ([], [])
-    for number in range(rounds):
-        say(f"{what}: round {number + 1} of {rounds}")
-        for side in (1, 0) if number % 2 else (0, 1):
-            runs[side].append((first, second)[side]())
-    return runs
-
-
-@contextlib.contextmanager
-def stable_leader(party: Quorate | Etcd) -> Iterator[Member]:
-    leader = party.leader()
-    yield leader
-    if party.leader() is not leader:
-        raise RuntimeError(f"{party.name} changed its leader during a run, which invalidates it: use an idle machine")
+# With many ledgers, nodes sign up to four seconds after a write.
+DEFERRED_SIGNATURES_S = 6
+# Each write picks a ledger at random, so this many reach 99% of the ledgers.
+WRITES_PER_LEDGER = 5
 
 
 def with_cpu_per_write(party: Quorate, load: list[str], duration: int, warm_up: int) -> Run:
@@ -69,72 +46,77 @@ def with_cpu_per_write(party: Quorate, load: list[str], duration: int, warm_up: 
     return run | {f"{who}_cpu_us": 1e6 * (after[who] - before[who]) / max(1, writes) for who in after}
 
 
+def write_to_all_ledgers(options: argparse.Namespace, party: Quorate, members: list[Member], count: int) -> None:
+    # Every connection looks up every ledger before the run.
+    load, writes = [*put(options.clients, "committed"), "--ledgers", str(count), "--connections", "1"], 0
+    while writes < WRITES_PER_LEDGER * count:
+        writes += party.load(load, 2, [party.clients[member.name] for member in members], warm_up="0s")["operations"]
+
+
+def create_ledgers(options: argparse.Namespace, counts: list[tuple[Quorate, int]]) -> None:
+    """In all clusters at once, because a client creates one ledger at a time."""
+    def create(party: Quorate, count: int) -> None:
+        write_to_all_ledgers(options, party, party.members, count)
+        party.settle()
+
+    say(f"creating {options.ledgers:,} ledgers")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        for creating in [pool.submit(create, *pair) for pair in counts]:
+            creating.result()
+
+
 def ledgers(options: argparse.Namespace, folder: pathlib.Path, results: Results) -> None:
-    # Two clusters, so that whatever idle ledgers cost does not lower the baseline.
-    with Quorate(options.quorate, folder / "many") as many, Quorate(options.quorate, folder / "one") as one:
-        sides = ((many, options.ledgers), (one, 1))
-        for party, count in sides:
-            say(f"ledgers: creating {count:,}")
-            party.load([*put(options.clients, "certified"), "--ledgers", str(count)], options.seconds)
-            party.settle()
-        for wait in WAITS:
-            # A client's first certified write to each ledger also fetches and verifies a checkpoint.
-            warm_up = 1 + (options.ledgers // FIRST_WRITES_PER_SECOND if wait == "certified" else 0)
-            loads = [functools.partial(with_cpu_per_write, party, [*put(options.clients, wait), "--ledgers", str(count)], options.seconds,
-                                       warm_up)
-                     for party, count in sides]
+    def write(party: Quorate, count: int, wait: str) -> Run:
+        # A client's first certified write to each ledger also fetches and verifies a checkpoint.
+        warm_up = 1 + (count // FIRST_WRITES_PER_SECOND if wait == "certified" else 0)
+        return with_cpu_per_write(party, [*put(options.clients, wait), "--ledgers", str(count)], options.seconds, warm_up)
+
+    # Separate clusters, so that whatever idle ledgers cost does not lower the baseline.
+    with clusters(options, folder) as many, Quorate(options.quorate, folder / "one") as one:
+        sides = [("one ledger", one, 1), *((f"{options.ledgers:,} ledgers, {age} binary", many[age], options.ledgers) for age in many)]
+        create_ledgers(options, [(party, count) for _, party, count in sides])
+        for wait, compared in (("committed", sides[:2]), ("certified", sides)):
+            loads = [functools.partial(write, party, count, wait) for _, party, count in compared]
             runs = alternate(f"ledgers, {wait}", options.rounds, *loads)
-            results.ratio(f"ledgers_{wait}", THROUGHPUT, *runs)
-            for name, run in zip((f"{options.ledgers:,} ledgers", "one ledger"), map(medians, runs), strict=True):
+            results.ratio(f"ledgers_{wait}", THROUGHPUT, runs[1], runs[0])
+            if runs[2:]:
+                results.ratio("ledgers_gain", THROUGHPUT, runs[1], runs[2])
+            for (name, _, _), run in zip(compared, map(medians, runs), strict=True):
                 results.detail(f"{name}, {wait}", f"{rate(run)}; CPU per write: leader {run['leader_cpu_us']:,.0f} µs, each follower "
                                f"{run['follower_cpu_us']:,.0f} µs, load generator {run['generator_cpu_us']:,.0f} µs")
 
 
-def next_to(network: distance.Network, party: Quorate | Etcd, role: str, load: Callable[..., Run]) -> Run:
-    """Runs a load that connects to the leader or a follower without delay. Every other node is distant from it too."""
-    with stable_leader(party) as leader:
-        near = party.clients[(leader if role == "leader" else party.follower()).name]
-        with network.distant(port_of(endpoint) for endpoint in party.clients.values() if endpoint != near):
-            cpu, begin = network.cpu_s(), time.monotonic()
-            run = load(endpoints=[near])
-            return run | {"delay_cores": (network.cpu_s() - cpu) / (time.monotonic() - begin)}
+def idle_once(options: argparse.Namespace, party: Quorate) -> Run:
+    """The cores that the leader and one follower use while the other follower is up, and while it is down."""
+    def cores() -> float:
+        time.sleep(DEFERRED_SIGNATURES_S)
+        before = sum(member.processor_s() for member in remaining)
+        time.sleep(options.seconds)
+        return (sum(member.processor_s() for member in remaining) - before) / float(options.seconds)
+
+    with stable_leader(party):
+        absent = party.follower()
+        remaining = [member for member in party.members if member is not absent]
+        up = cores()
+        absent.kill()
+        # Its signature is missing only from ledgers that have grown since it stopped.
+        write_to_all_ledgers(options, party, remaining, options.ledgers)
+        down = cores()
+    absent.start()
+    party.wait_ready(absent)
+    party.settle()
+    return {"up_cores": up, "down_cores": down}
 
 
-def distant_latencies(options: argparse.Namespace, network: distance.Network, party: Quorate, results: Results) -> None:
-    round_trip_s = network.round_trip_s()
-    results.detail("measured round trip", f"{round_trip_s * 1000:.1f} ms")
-    loads = {"get": [*GET, "--clients", "1", "--no-load"], **{wait: put(1, wait) for wait in WAITS}}
-    for role, (name, load) in itertools.product(("follower", "leader"), loads.items()):
-        say(f"distant: one client next to the {role}, {name}")
-        runs = [next_to(network, party, role, functools.partial(party.load, load, options.seconds)) for _ in range(options.rounds)]
-        results.ratio(f"{role}_{name}", "p50_us", runs, [{"p50_us": round_trip_s * 1e6}] * len(runs))
-        # Latencies cluster at whole round trips, so the median alone can hide a slower group.
-        run = medians(runs)
-        results.detail(f"one client next to {'the' if role == 'leader' else 'a'} {role}: {name}, in round trips",
-                       f"mean {options.seconds / max(1, run['operations']) / round_trip_s:.2f}, "
-                       f"p99 {run['p99_us'] / 1e6 / round_trip_s:.2f}")
-
-
-def distant(options: argparse.Namespace, folder: pathlib.Path, results: Results) -> None:
-    with (distance.delayed(options.round_trip_ms / 1000) as network, Quorate(options.quorate, folder / "quorate") as ours,
-          Etcd(options.etcd, folder / "etcd", options.etcd_load) as theirs, network.distant([*ours.peer_ports, *theirs.peer_ports])):
-        # Connections that were opened before the delay would start with TCP's estimates for loopback.
-        for party in (ours, theirs):
-            party.stop()
-            party.start()
-        ours.load(GET, 1, warm_up="0s")
-        distant_latencies(options, network, ours, results)
-
-        def write(party: Quorate | Etcd, load: Callable[..., Run]) -> Run:
-            return next_to(network, party, "leader", load) | {"left_s": party.settle()}
-
-        clients = options.distant_clients
-        runs = alternate(f"distant, {clients:,} clients", options.rounds,
-                         lambda: write(ours, functools.partial(ours.load, put(clients, "certified"), options.distant_seconds)),
-                         lambda: write(theirs, functools.partial(theirs.load, "put", clients, options.distant_seconds)))
-    results.ratio("distant_writes", THROUGHPUT, *runs)
-    for name, run in zip(("certified writes", "etcd's puts"), map(medians, runs), strict=True):
-        results.detail(f"{clients:,} clients next to the leader: {name}", f"{rate(run)}; the delay used {run['delay_cores']:.0%} of a core")
+def idle(options: argparse.Namespace, folder: pathlib.Path, results: Results) -> None:
+    with clusters(options, folder) as parties:
+        create_ledgers(options, [(party, options.ledgers) for party in parties.values()])
+        runs = alternate("idle", options.rounds, *(functools.partial(idle_once, options, party) for party in parties.values()))
+    for age, side in zip(parties, runs, strict=True):
+        results.ratio("idle", "down_cores", side, [{"down_cores": run["up_cores"]} for run in side], age=age)
+        run = medians(side)
+        results.detail(f"two idle nodes, {age} binary",
+                       f"{run['up_cores']:.1%} of a core with all nodes up, {run['down_cores']:.1%} with one down")
 
 
 def restart(options: argparse.Namespace, folder: pathlib.Path, results: Results) -> None:
@@ -247,11 +229,11 @@ def scan_once(party: Quorate, expected: int) -> Run:
 
 
 def scan(options: argparse.Namespace, folder: pathlib.Path, results: Results) -> None:
-    with Quorate(options.quorate, folder / "new") as new, Quorate(options.before, folder / "old") as old:
-        for party in (new, old):
+    with clusters(options, folder) as parties:
+        for party in parties.values():
             party.fill(options.scan_keys)
             party.settle()
-        runs = alternate("scan", options.rounds, lambda: scan_once(new, options.scan_keys), lambda: scan_once(old, options.scan_keys))
+        runs = alternate("scan", options.rounds, *(functools.partial(scan_once, party, options.scan_keys) for party in parties.values()))
     results.ratio("scan", "seconds", *runs)
     for name, run in zip(("new", "old"), map(medians, runs), strict=True):
         results.detail(f"scan, {name} binary",
