@@ -200,12 +200,17 @@ impl CosignedCheckpoint {
 
     /// Nodes whose signatures are still wanted: those of the later set, where there is one.
     pub(super) fn missing(&self) -> BTreeSet<NodeId> {
+        self.missing_among(|_| true)
+    }
+
+    /// The missing nodes that `is_included` selects.
+    pub(super) fn missing_among(&self, is_included: impl Fn(NodeId) -> bool) -> BTreeSet<NodeId> {
         let wanted = match &self.later {
             Some(later) => std::slice::from_ref(later),
             None => self.in_force.as_slice(),
         };
         let nodes = wanted.iter().flat_map(|set| set.nodes());
-        nodes.filter(|node| !self.has_heard(*node)).collect()
+        nodes.filter(|node| is_included(*node) && !self.has_heard(*node)).collect()
     }
 
     /// Whether a signature of a node has arrived, verified or not.

@@ -43,6 +43,9 @@ const EARLY_CHECKPOINTS: usize = 4_096;
 /// Signatures of a checkpoint that the store lacks.
 pub(super) type Unsaved = (LedgerName, TreeSize, Vec<(NodeId, SignedRoot)>);
 
+/// A ledger, the size from which it lacks cosignatures, and the nodes to request them from.
+pub(super) type Lag = (LedgerName, TreeSize, BTreeSet<NodeId>);
+
 /// What a new root or signature changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Change {
@@ -393,7 +396,8 @@ impl Cosignatures {
 
     /// What other nodes have to be asked for: ledgers whose head not everybody has signed, with the smallest size above
     /// the certified one, and beginnings of epochs that are not certified, each of which is needed permanently.
-    pub(super) fn lagging(&self) -> Vec<(LedgerName, TreeSize, BTreeSet<NodeId>)> {
+    /// Only the nodes that `is_asked` selects are considered.
+    pub(super) fn lagging(&self, is_asked: impl Fn(NodeId) -> bool) -> Vec<Lag> {
         let mut lags = Vec::new();
         for (name, checkpoints) in &self.ledgers {
             // Epochs begin in no other ledger, and there may be thousands.
@@ -401,12 +405,12 @@ impl Cosignatures {
                 let begun = checkpoints.by_size.iter();
                 let begun =
                     begun.filter(|(_, checkpoint)| checkpoint.begins_epoch() && !checkpoint.is_certified());
-                lags.extend(begun.map(|(size, checkpoint)| (name.clone(), *size, checkpoint.missing())));
+                lags.extend(begun.map(|(size, one)| (name.clone(), *size, one.missing_among(&is_asked))));
             }
             let Some(head) = checkpoints.by_size.get(&checkpoints.head) else {
                 continue;
             };
-            let missing = head.missing();
+            let missing = head.missing_among(&is_asked);
             if !missing.is_empty() {
                 lags.push((name.clone(), checkpoints.certified.min(checkpoints.head), missing));
             }

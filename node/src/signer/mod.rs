@@ -22,7 +22,8 @@
 //! | Who has cosigned which checkpoint, and who lied? | `cosignatures` |
 //! | When is a checkpoint signed again, and for whom? | `renewal` |
 //! | How do cosignatures reach the other nodes and the disk? | `peer_cosignatures` |
-//! | How does a call get those that do not arrive? | `old_cosignatures` |
+//! | Who is asked for those that do not arrive, and how often? | `missing_cosignatures` |
+//! | How does a call get those of one checkpoint? | `old_cosignatures` |
 //! | How is a change of members certified across restarts? | `epoch_change` |
 //! | What have outside witnesses cosigned? | `witness_cosignatures` |
 //! | How does a request wait for its certificate? | `waiting`, `waiters` |
@@ -38,6 +39,7 @@ mod demand;
 mod dropped;
 mod epoch_change;
 mod external_key;
+mod missing_cosignatures;
 mod old_cosignatures;
 mod peer_cosignatures;
 mod renewal;

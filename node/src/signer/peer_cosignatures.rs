@@ -1,6 +1,6 @@
 //! Cosignatures exchanged with the other nodes, and saved: this node's own, theirs, and those of outside witnesses.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use quorate_core::{
     hash::Hash,
@@ -28,9 +28,6 @@ use crate::{
 
 /// How often cosignatures are saved.
 const SAVE_EVERY: Duration = Duration::from_millis(100);
-
-/// How often members are asked for cosignatures that did not arrive.
-const ASK_EVERY: Duration = Duration::from_millis(250);
 
 #[derive(Debug, thiserror::Error)]
 enum ReceiveError {
@@ -63,10 +60,10 @@ impl Signer {
     }
 
     fn add_all(&self, cosignatures: impl Iterator<Item = (NodeId, pb::Cosignature)>, may_keep_spares: bool) {
-        let mut any = false;
+        let mut changed = Vec::new();
         for (from, message) in cosignatures {
             match self.add(from, &message, may_keep_spares) {
-                Ok(is_news) => any |= is_news,
+                Ok(checkpoint) => changed.extend(checkpoint),
                 Err(ReceiveError::Refused(RefusedCosignature::NotACosigner(node))) => {
                     // Either node may not have applied yet what makes it a cosigner, or ends that.
                     tracing::debug!(%node, "a cosignature of a node that is not in the cosigner set");
@@ -74,18 +71,18 @@ impl Signer {
                 Err(problem) => tracing::warn!(node = %from, %problem, "refused a cosignature"),
             }
         }
-        if any {
-            self.note_change();
+        if !changed.is_empty() {
+            self.note_signatures(changed);
         }
     }
 
-    /// True when somebody may wait for it.
+    /// Returns the checkpoint if a call may be waiting for this signature.
     fn add(
         &self,
         from: NodeId,
         message: &pb::Cosignature,
         may_keep_spare: bool,
-    ) -> Result<bool, ReceiveError> {
+    ) -> Result<Option<(LedgerName, TreeSize)>, ReceiveError> {
         let malformed = |problem: &dyn std::fmt::Display| ReceiveError::Malformed(problem.to_string());
         let ledger = LedgerName::new(&message.ledger).map_err(|error| malformed(&error))?;
         let root = Hash::try_from(message.root.as_ref()).map_err(|error| malformed(&error))?;
@@ -101,7 +98,7 @@ impl Signer {
                 && !ledger.is_system()
                 && lock(&self.0.cosignatures).keep_spare(&ledger, from, size, &signed)
             {
-                return Ok(true);
+                return Ok(Some((ledger, size)));
             }
             // Verified without the lock, which every block and every certified answer needs.
             let key = lock(&self.0.cosignatures).key_for(&ledger, from, size, &signed)?;
@@ -109,7 +106,7 @@ impl Signer {
             let key = key.filter(|key| signed.is_by(key, &origin, size));
             let change =
                 lock(&self.0.cosignatures).add_verified(&ledger, from, size, signed, key.as_ref())?;
-            return Ok(self.act_on(&ledger, change));
+            return Ok(self.act_on(&ledger, change).then_some((ledger, size)));
         };
         // One that this node does not ask is none of its business.
         if let Some(key) = self.0.witnesses.keys().get(&KeyId::new(witness.to_be_bytes())) {
@@ -117,7 +114,7 @@ impl Signer {
                 self.0.context.state.view().ledger(&ledger).filter(|view| view.size() == size).cloned();
             self.add_witness(&ledger, key, size, signed, view)?;
         }
-        Ok(true)
+        Ok(Some((ledger, size)))
     }
 
     /// Takes in what a witness cosigned when this node asked it, and tells the other members.
@@ -153,40 +150,19 @@ impl Signer {
         Ok(())
     }
 
-    pub(super) async fn ask(&self, node: NodeId, ledger: LedgerName, from: TreeSize, refresh: bool) {
+    /// Requests a member's cosignatures from a size on, and adds them. Returns whether the member responded.
+    pub(super) async fn ask(&self, node: NodeId, ledger: LedgerName, from: TreeSize, refresh: bool) -> bool {
         match self.0.outbox.ask(node, ledger, from, refresh).await {
             Ok(cosignatures) => {
                 let (signer, count) = (self.clone(), cosignatures.len());
                 let asked_for = cosignatures.into_iter().map(move |message| (node, message));
                 on_signatures(count, move || signer.add_all(asked_for, false)).await;
+                true
             }
-            Err(problem) => tracing::debug!(%node, problem = problem.to_string(), "no cosignatures"),
-        }
-    }
-
-    /// Asks members for what did not arrive: lost in a broken connection, or made while this node was down.
-    pub(super) async fn ask_for_missing(self) {
-        let mut before: BTreeMap<LedgerName, (TreeSize, u32)> = BTreeMap::new();
-        loop {
-            tokio::time::sleep(ASK_EVERY).await;
-            if !self.0.context.health.is_good() {
-                return;
+            Err(problem) => {
+                tracing::debug!(%node, problem = problem.to_string(), "no cosignatures");
+                false
             }
-            let mut lagging = lock(&self.0.cosignatures).lagging();
-            lagging.retain(|(ledger, certified, _)| !lock(&self.0.deferral).is_resting(ledger, *certified));
-            let (mut asks, mut now, patience) = (Vec::new(), BTreeMap::new(), self.rounds_before_asking());
-            for (ledger, from, missing) in &lagging {
-                let same = before.get(ledger).filter(|(size, _)| size == from);
-                let rounds = same.map_or(0, |(_, rounds)| rounds.saturating_add(1));
-                now.insert(ledger.clone(), (*from, rounds));
-                // Only what was missing a moment ago too: everything else is on its way.
-                if rounds > 0 && rounds.is_multiple_of(patience) {
-                    let others = missing.iter().filter(|node| **node != self.0.context.id);
-                    asks.extend(others.map(|node| self.ask(*node, ledger.clone(), *from, false)));
-                }
-            }
-            futures::future::join_all(asks).await;
-            before = now;
         }
     }
 

@@ -353,7 +353,9 @@ impl Signer {
         }
         if !messages.is_empty() {
             self.0.outbox.send(messages);
-            self.note_change();
+            self.note_signatures(
+                signed.iter().map(|(statement, _)| (statement.ledger.clone(), statement.size)),
+            );
         }
     }
 
@@ -408,9 +410,18 @@ impl Signer {
     /// Has to follow each new root and signature, in memory or in the store.
     pub(super) fn note_change(&self) {
         self.0.changes.send_modify(|count| *count = count.wrapping_add(1));
-        self.0.waiters.wake_unless(|Wanted { ledger, size, required }| {
-            lock(&self.0.cosignatures).lacks(ledger, *size, required)
-        });
+        self.0.waiters.wake_unless(|wanted| self.lacks(wanted));
+    }
+
+    /// Like [`Self::note_change`], when only these checkpoints have new signatures. With many ledgers, nearly every call waits for a
+    /// checkpoint of its own, and checking all of them after each message would be expensive.
+    pub(super) fn note_signatures(&self, checkpoints: impl IntoIterator<Item = (LedgerName, TreeSize)>) {
+        self.0.changes.send_modify(|count| *count = count.wrapping_add(1));
+        self.0.waiters.wake_at_unless(checkpoints, |wanted| self.lacks(wanted));
+    }
+
+    fn lacks(&self, Wanted { ledger, size, required }: &Wanted) -> bool {
+        lock(&self.0.cosignatures).lacks(ledger, *size, required)
     }
 
     /// The keys of these sets, which were checked when they were applied.

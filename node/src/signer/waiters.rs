@@ -63,6 +63,28 @@ impl Waiters {
         due.iter().for_each(|woken| woken.notify_waiters());
     }
 
+    /// Like [`Self::wake_unless`], but considers only the groups that wait for one of these checkpoints.
+    pub(super) fn wake_at_unless(
+        &self,
+        checkpoints: impl IntoIterator<Item = (LedgerName, TreeSize)>,
+        is_lacking: impl Fn(&Wanted) -> bool,
+    ) {
+        let groups = lock(&self.0);
+        let mut due = Vec::new();
+        for (ledger, size) in checkpoints {
+            // The default requirement sorts before all others.
+            let first = Wanted { ledger, size, required: Requirement::default() };
+            let from_first = groups.range::<Wanted, _>(&first..);
+            let waiting =
+                from_first.take_while(|(wanted, _)| wanted.size == size && wanted.ledger == first.ledger);
+            due.extend(
+                waiting.filter(|(wanted, _)| !is_lacking(wanted)).map(|(_, group)| Arc::clone(&group.woken)),
+            );
+        }
+        drop(groups);
+        due.iter().for_each(|woken| woken.notify_waiters());
+    }
+
     /// The checkpoints that calls are waiting for.
     pub(super) fn awaited(&self) -> BTreeSet<(LedgerName, TreeSize)> {
         lock(&self.0).keys().map(|wanted| (wanted.ledger.clone(), wanted.size)).collect()
@@ -105,6 +127,23 @@ mod tests {
             note.replace("the note")
         };
         assert_eq!(waiters.find(wanted(), look).now_or_never(), Some("the note"));
+    }
+
+    #[test]
+    fn a_signature_wakes_every_group_of_its_checkpoint_and_no_other() {
+        let waiters = Waiters::default();
+        let members =
+            [("a", 7, 0), ("b", 6, 0), ("b", 7, 0), ("b", 7, 3), ("c", 7, 0)].map(|(name, size, nodes)| {
+                let ledger = LedgerName::new(name).unwrap();
+                waiters.join(Arc::new(Wanted {
+                    ledger,
+                    size: TreeSize::new(size),
+                    required: Requirement::nodes(nodes),
+                }))
+            });
+        let woken = members.each_ref().map(|member| member.woken.notified());
+        waiters.wake_at_unless([(LedgerName::new("b").unwrap(), TreeSize::new(7))], |_| false);
+        assert_eq!(woken.map(|woken| woken.now_or_never().is_some()), [false, false, true, true, false]);
     }
 
     #[test]

@@ -86,19 +86,22 @@ fn the_beginning_of_an_epoch_takes_a_majority_of_the_old_and_of_the_new_set() {
     for node in [3, 4, 5] {
         assert_eq!(m.add(&mut cosigned, node, 7).unwrap(), Change::Added, "only one of the old set so far");
     }
-    assert_eq!(cosigned.lagging().len(), 2, "it is asked for until it is certified");
+    assert_eq!(cosigned.lagging(|_| true).len(), 2, "it is asked for until it is certified");
     // A later size needs only the new set.
     m.computed(&mut cosigned, 9, &[new]);
     for node in [3, 4, 5] {
         m.add(&mut cosigned, node, 9).unwrap();
     }
     assert_eq!(cosigned.certified_size(&m.ledger), TreeSize::new(9));
-    let lagging: Vec<_> =
-        cosigned.lagging().into_iter().map(|(_, size, missing)| (size.get(), missing.len())).collect();
+    let lagging: Vec<_> = cosigned
+        .lagging(|_| true)
+        .into_iter()
+        .map(|(_, size, missing)| (size.get(), missing.len()))
+        .collect();
     assert_eq!(lagging, [(7, 2)]);
     m.add(&mut cosigned, 1, 7).unwrap();
     assert!(cosigned.checkpoint(&m.ledger, TreeSize::new(7)).unwrap().is_certified());
-    assert!(cosigned.lagging().is_empty());
+    assert!(cosigned.lagging(|_| true).is_empty());
 }
 
 #[test]
@@ -130,11 +133,11 @@ fn a_ledger_that_does_not_grow_is_vouched_for_by_the_newest_set() {
     assert_eq!(cosigned.adopt_newest_set(), [(m.ledger.clone(), TreeSize::new(4), root(1))]);
     assert!(cosigned.adopt_newest_set().is_empty());
     assert!(cosigned.checkpoint(&m.ledger, TreeSize::new(4)).unwrap().is_certified(), "it was, and stays");
-    assert_eq!(cosigned.lagging()[0].2.len(), 3);
+    assert_eq!(cosigned.lagging(|_| true)[0].2.len(), 3);
     for node in [3, 4, 5] {
         m.add(&mut cosigned, node, 4).unwrap();
     }
-    assert!(cosigned.lagging().is_empty());
+    assert!(cosigned.lagging(|_| true).is_empty());
 }
 
 #[test]
@@ -524,6 +527,6 @@ fn only_a_signature_that_changes_nothing_is_kept_unverified_and_it_never_counts(
     assert!(!cosigned.keep_spare(&m.ledger, NodeId::new(4), size, &m.sign(4, 1, root(1))), "it is no member");
     assert!(cosigned.keep_spare(&m.ledger, third, size, &forged));
     assert!(!cosigned.keep_spare(&m.ledger, third, size, &forged), "one for each node");
-    assert_eq!(cosigned.lagging(), []);
+    assert_eq!(cosigned.lagging(|_| true), []);
     assert_eq!(cosigned.newest_meeting(&m.ledger, &Requirement::nodes(3)), TreeSize::ZERO);
 }

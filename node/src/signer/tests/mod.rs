@@ -1,3 +1,4 @@
 //! Tests of the signer as a whole.
 
+mod absent_member;
 mod waiting;

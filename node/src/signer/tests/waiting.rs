@@ -64,13 +64,17 @@ impl Outbox for Silent {
 }
 
 /// A fourth node, which does not sign.
-struct Learner {
-    signer: Signer,
+pub(super) struct Learner {
+    pub(super) signer: Signer,
     _rig: Rig,
 }
 
 impl Learner {
     async fn start() -> Self {
+        Self::with_peers(Arc::new(Silent)).await
+    }
+
+    pub(super) async fn with_peers(peers: Arc<dyn Outbox>) -> Self {
         let mut rig = founded();
         rig.store().flush().unwrap();
         rig.close();
@@ -82,7 +86,7 @@ impl Learner {
         let node = NodeContext { id: NodeId::new(4), ..NodeContext::of_test(state, clock) };
         let (evidence, key) = (EvidenceFiles::open(rig.home.path()), OwnKey::InProcess(Box::new(key(4))));
         let (signer, checkpoints) =
-            Signer::open(&node, log, evidence, key, [7; 32].into(), Vec::new(), Arc::new(Silent)).unwrap();
+            Signer::open(&node, log, evidence, key, [7; 32].into(), Vec::new(), peers).unwrap();
         signer.start(checkpoints);
         let learner = Self { signer, _rig: rig };
         learner.enter(&learner.apply("first")).await;
@@ -90,13 +94,13 @@ impl Learner {
     }
 
     /// Applies a block that creates a ledger, and gives the checkpoint of `_system`. The signer is not told.
-    fn apply(&self, name: &str) -> NewCheckpoint {
+    pub(super) fn apply(&self, name: &str) -> NewCheckpoint {
         let block = block(START, [birth(&origin(), name)]);
         apply_to(&self.signer.0.context.state, &block, None).unwrap().outcome.checkpoints.remove(0)
     }
 
     /// Returns when the signer knows that this node has computed the checkpoint.
-    async fn enter(&self, checkpoint: &NewCheckpoint) {
+    pub(super) async fn enter(&self, checkpoint: &NewCheckpoint) {
         self.signer.checkpoint(checkpoint.clone());
         while lock(&self.signer.0.cosignatures).head_size(&checkpoint.ledger) < checkpoint.size {
             assert_eq!(self.signer.0.context.health.fault(), None);
@@ -136,7 +140,7 @@ impl Learner {
     }
 }
 
-fn signed(node: u8, &NewCheckpoint { ref ledger, size, root, .. }: &NewCheckpoint) -> SignedRoot {
+pub(super) fn signed(node: u8, &NewCheckpoint { ref ledger, size, root, .. }: &NewCheckpoint) -> SignedRoot {
     let checkpoint = Checkpoint { origin: origin().ledger(ledger).to_string(), size, root };
     let made = key(node).cosign(&checkpoint, 5).unwrap();
     SignedRoot { root, time: made.time, signature: made.signature }
