@@ -6,13 +6,14 @@
 //!
 //! Whose key it is, `_system` says ([`crate::access`]). Revisions and times are the cluster's, and not signed.
 
-use ed25519_dalek::{Signature, Signer as _, SigningKey, VerifyingKey};
+use ed25519_dalek::{Signer as _, SigningKey};
 use prost::Message;
 
 use crate::access::{ED25519_HEAD, credential_id};
 use crate::answer::IncludedTransaction;
 use crate::entry::{OpKind, Operation, Salt, TransactionLeaf, value_digest};
 use crate::hash::{Hash, PRECONDITIONS_PREFIX, WRITE_PREFIX, sha256};
+use crate::key::ed25519;
 use crate::name::{LedgerName, Origin};
 use crate::position::{LogIndex, Micros, Revision};
 use crate::precondition::Precondition;
@@ -178,9 +179,12 @@ impl Statement<'_> {
     /// # Errors
     /// [`SignatureError::Invalid`].
     pub fn verify(self, public_key: &[u8], signature: &[u8]) -> Result<Signer, SignatureError> {
-        let verified = VerifyingKey::try_from(public_key)
-            .and_then(|key| key.verify_strict(&self.encode(), &Signature::from_slice(signature)?));
-        verified.map_err(|_| SignatureError::Invalid)?;
+        let (Ok(key), Ok(signature)) = (public_key.try_into(), signature.try_into()) else {
+            return Err(SignatureError::Invalid);
+        };
+        if !ed25519::verify_encoded(key, &self.encode(), signature) {
+            return Err(SignatureError::Invalid);
+        }
         let key_id = credential_id(&[&ED25519_HEAD, public_key].concat());
         Ok(Signer { author: self.author.to_owned(), origin: self.origin, key_id })
     }

@@ -16,10 +16,10 @@
 
 use std::fmt;
 
-use ed25519_dalek::{Signature, Signer as _, SigningKey, VerifyingKey};
+use ed25519_dalek::{Signer as _, SigningKey, VerifyingKey};
 
 use crate::hash::{Hash, sha256};
-use crate::key::{KeyError, read_public_key};
+use crate::key::{KeyError, ed25519, read_public_key};
 use crate::name::ClusterId;
 use crate::position::{BlockHeight, Term};
 use crate::possession::NodeStatement;
@@ -163,13 +163,13 @@ impl SignedBlock {
     /// [`BlockError::BadSignature`].
     pub fn verify(&self, proposer: &BlockPublicKey) -> Result<VerifiedBlock, BlockError> {
         let hash = self.header.hash();
-        proposer.0.verify_strict(hash.as_bytes(), &Signature::from_bytes(&self.signature)).map_err(|_| {
-            BlockError::BadSignature {
+        if !ed25519::verify(&proposer.0, hash.as_bytes(), &self.signature) {
+            return Err(BlockError::BadSignature {
                 term: self.header.term,
                 height: self.header.height,
                 proposer: proposer.to_string(),
-            }
-        })?;
+            });
+        }
         Ok(VerifiedBlock { block: *self, hash, proposer: *proposer })
     }
 }

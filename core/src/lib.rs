@@ -1,7 +1,8 @@
 //! Everything that a verifier of a Quorate ledger needs, and nothing else.
 //!
 //! Everything here is pure: no I/O, no async, no clock, no randomness. Client, node, auditors, tests and
-//! fuzzers run the same code, so "verified" has one meaning.
+//! fuzzers run the same code, so "verified" has one meaning. The only global state is a cache of tables for public keys, which
+//! affects no result.
 //!
 //! Only the verifier can make a verified value: raw bytes, parsed values and verified values are three
 //! different types, and code that skips a step does not compile.

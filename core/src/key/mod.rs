@@ -17,6 +17,7 @@
 //! Secrets are wiped from memory when dropped and are never printed. They come from the caller, because there
 //! is no randomness here. Keys that sign blocks are in [`crate::block`].
 
+pub(crate) mod ed25519;
 mod other;
 mod secret;
 #[cfg(test)]

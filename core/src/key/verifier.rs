@@ -4,8 +4,9 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use ed25519_dalek::{Signature, VerifyingKey};
+use ed25519_dalek::VerifyingKey;
 
+use super::ed25519;
 use crate::hash::sha256;
 use crate::text::{decode_base64, encode_base64};
 
@@ -172,10 +173,7 @@ impl VerifierKey {
     /// # Errors
     /// [`KeyError::BadSignature`].
     pub(crate) fn verify_message(&self, message: &[u8], signature: &[u8; 64]) -> Result<(), KeyError> {
-        self.0
-            .public
-            .verify_strict(message, &Signature::from_bytes(signature))
-            .map_err(|_| self.bad_signature())
+        ed25519::verify(&self.0.public, message, signature).then_some(()).ok_or_else(|| self.bad_signature())
     }
 
     /// The error for a signature that this key did not make.
