@@ -21,8 +21,22 @@ pub(crate) struct Database {
     db: DB,
     /// See [`Database::take_read_bytes`].
     read_bytes: AtomicU64,
+    /// Counts the calls of [`Database::get_all`] with [`Caching::Sampled`].
+    sampled_reads: AtomicU64,
     files: Files,
 }
+
+/// Whether a read adds the blocks that it misses to the block cache. Blocks that are cached already are always used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Caching {
+    Always,
+    /// One read in [`SAMPLE`] does. This suits bulk reads: inserting and evicting blocks that are used once takes a fifth of their time,
+    /// and displaces those of other readers. Blocks that are used often, such as those of an index, are still cached soon.
+    Sampled,
+}
+
+/// A prime, so that a repeated sequence of reads rarely samples the same ones each time.
+const SAMPLE: u64 = 11;
 
 /// A file with rows of one table.
 pub(crate) struct TableFile {
@@ -94,8 +108,8 @@ impl Database {
             }
         };
         let db = opened.map_err(fault)?;
-        let read_bytes = AtomicU64::new(0);
-        Ok(Self { db, read_bytes, files: Files { path: path.to_owned(), doomed: AtomicBool::new(false) } })
+        let files = Files { path: path.to_owned(), doomed: AtomicBool::new(false) };
+        Ok(Self { db, read_bytes: AtomicU64::new(0), sampled_reads: AtomicU64::new(0), files })
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -124,8 +138,14 @@ impl Database {
         &self,
         table: Table,
         keys: &[impl AsRef<[u8]>],
+        caching: Caching,
     ) -> Result<Vec<Option<DBPinnableSlice<'_>>>, StoreFault> {
-        let found = self.db.batched_multi_get_cf(self.handle(table)?, keys, true);
+        let mut reads = ReadOptions::default();
+        reads.fill_cache(match caching {
+            Caching::Always => true,
+            Caching::Sampled => self.sampled_reads.fetch_add(1, Ordering::Relaxed).is_multiple_of(SAMPLE),
+        });
+        let found = self.db.batched_multi_get_cf_opt(self.handle(table)?, keys, true, &reads);
         self.count(keys.len().saturating_mul(SEEK_BYTES));
         keys.iter()
             .zip(found)

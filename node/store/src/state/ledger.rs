@@ -22,7 +22,7 @@ use quorate_ledger::{
 };
 
 use super::{
-    database::{Database, Direction, Scan},
+    database::{Caching, Database, Direction, Scan},
     leaf_chunks::{Chunk, LogRecord, NotAChunk},
     options::Table,
     rows::{self, operation_parts},
@@ -197,7 +197,7 @@ impl LedgerView {
     pub(super) fn requests(&self, ids: &[Hash]) -> Result<Vec<Option<KnownRequest>>, StoreFault> {
         self.check_stored()?;
         let keys: Vec<_> = ids.iter().map(|id| rows::request(self.id(), id)).collect();
-        let found = self.database.get_all(Table::Requests, &keys)?;
+        let found = self.database.get_all(Table::Requests, &keys, Caching::Always)?;
         let newest = |(key, row): (&[u8; rows::REQUEST_LEN], &Option<_>)| {
             newest_request(&self.database, key, Option::as_deref(row), self.size())
         };

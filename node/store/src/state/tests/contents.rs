@@ -1,6 +1,7 @@
 //! A value is found wherever the parts of its transaction begin, and mostly in the first row that is asked for.
 
 use quorate_core::position::LogIndex;
+use rocksdb::properties::BLOCK_CACHE_USAGE;
 
 use super::super::{
     StoredContent, ValuePlace,
@@ -91,4 +92,21 @@ fn values_that_are_read_on_several_threads_keep_their_order() {
             "{at}"
         );
     }
+}
+
+#[test]
+fn a_large_page_adds_few_of_its_blocks_to_the_cache() {
+    let rig = Rig::founded();
+    let writes = (0_u16..640).map(|at| put(&at.to_be_bytes(), &[at.to_be_bytes()[1]; 1_000]));
+    let index = rig.commit(writes).ledgers[0].first_index;
+    let view = rig.ledger();
+    view.database.flush().unwrap();
+    let cached = || view.database.rocksdb().property_int_value(BLOCK_CACHE_USAGE).unwrap().unwrap();
+    let places: Vec<_> = (0..640).map(|position| ValuePlace { index, position, len: 1_000 }).collect();
+    let before = cached();
+    let at_once = view.values(&places).unwrap();
+    assert!(cached() < before + 200_000, "from {before} to {} bytes", cached());
+    let in_small_pages: Vec<_> = places.chunks(100).flat_map(|page| view.values(page).unwrap()).collect();
+    assert!(cached() > before + 600_000, "from {before} to {} bytes", cached());
+    assert_eq!(at_once, in_small_pages);
 }
