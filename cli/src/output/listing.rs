@@ -14,6 +14,8 @@ pub(crate) struct Listing {
     output: Output,
     format: Format,
     is_empty: bool,
+    /// Reused for each part, so that it does not grow from nothing each time.
+    buffer: Vec<u8>,
 }
 
 impl Listing {
@@ -24,7 +26,7 @@ impl Listing {
         head: &T,
         list: &'static str,
     ) -> Result<Self, CliError> {
-        let begun = Self { output, format: output.format(), is_empty: true };
+        let begun = Self { output, format: output.format(), is_empty: true, buffer: Vec::new() };
         begun.output.bytes(opening(begun.format, kind, head, list)?.as_bytes())?;
         Ok(begun)
     }
@@ -34,9 +36,9 @@ impl Listing {
         if items.is_empty() {
             return Ok(());
         }
-        let text = part(self.format, items, self.is_empty)?;
+        let text = part(&mut self.buffer, self.format, items, self.is_empty)?;
         self.is_empty = false;
-        self.output.bytes(text.as_bytes())
+        self.output.bytes(text)
     }
 
     /// Writes the fields after the list.
@@ -62,20 +64,31 @@ fn opening<T: Serialize>(
 }
 
 /// One or more items, indented as entries of a list in a document. No string in them holds a line feed: those are escaped.
-fn part<T: Serialize>(format: Format, items: &[T], is_first: bool) -> Result<String, CliError> {
+fn part<'b, T: Serialize>(
+    buffer: &'b mut Vec<u8>,
+    format: Format,
+    items: &[T],
+    is_first: bool,
+) -> Result<&'b [u8], CliError> {
+    buffer.clear();
     Ok(match format {
         Format::Json => {
             // An outer list indents them as the document would, which saves a pass over the text.
-            let mut text = serde_json::to_string_pretty(&[items]).map_err(CliError::other)?;
-            text.truncate(text.len() - "\n  ]\n]".len());
-            text.replace_range(.."[\n  [".len(), if is_first { "" } else { "," });
-            text
+            serde_json::to_writer_pretty(&mut *buffer, &[items]).map_err(CliError::other)?;
+            buffer.truncate(buffer.len() - "\n  ]\n]".len());
+            // The inner opening bracket becomes the comma after the previous part.
+            let bracket = "[\n  ".len();
+            buffer[bracket] = b',';
+            &buffer[bracket + usize::from(is_first)..]
         }
         Format::Yaml => {
             let text = yaml::text(&items).map_err(CliError::other)?;
-            text.lines().map(|line| format!("\n  {line}")).collect()
+            text.lines()
+                .flat_map(|line| ["\n  ", line])
+                .for_each(|piece| buffer.extend_from_slice(piece.as_bytes()));
+            buffer
         }
-        Format::Table => String::new(),
+        Format::Table => &[],
     })
 }
 
@@ -104,8 +117,9 @@ pub(crate) fn whole<H: Serialize, I: Serialize, T: Serialize>(
 ) -> String {
     let mut text = opening(format, kind, head, list).unwrap();
     let mut is_empty = true;
+    let mut buffer = Vec::new();
     for items in parts.iter().filter(|items| !items.is_empty()) {
-        text += &part(format, items, is_empty).unwrap();
+        text += std::str::from_utf8(part(&mut buffer, format, items, is_empty).unwrap()).unwrap();
         is_empty = false;
     }
     text + &closing(format, tail, is_empty).unwrap()
