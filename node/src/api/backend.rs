@@ -10,7 +10,7 @@ use quorate_core::{hash::Hash, name::LedgerName, position::TreeSize};
 use quorate_ledger::{block::Request, outcome::RequestOutcome};
 
 use crate::{
-    consensus::{Consensus, ReadError, Status},
+    consensus::{Consensus, LogId, Preview, ReadError, Status},
     sequencer::{Sequencer, SubmitError},
     signer::{CosignatureError, CosignedNote, CosignedView, Requirement, Signer},
     stages::{Stage, during},
@@ -26,8 +26,12 @@ pub trait Backend: Send + Sync + 'static {
         patience: Duration,
     ) -> BoxFuture<'_, Result<RequestOutcome, SubmitError>>;
 
-    /// Waits until the local state includes everything that was acknowledged before the call.
-    fn read_barrier(&self) -> BoxFuture<'_, Result<(), ReadError>>;
+    /// Waits until the local state includes everything that was acknowledged before the call. Returns the position that a
+    /// state must have applied for that.
+    fn read_barrier<'a>(&'a self, preview: Option<Preview<'a>>) -> BoxFuture<'a, Result<LogId, ReadError>>;
+
+    /// Starts the certification of a checkpoint that is applied here, and that a read is about to wait for.
+    fn prepare_certificate(&self, ledger: &LedgerName, size: TreeSize);
 
     fn consensus(&self) -> Status;
 
@@ -117,8 +121,15 @@ impl Backend for NodeBackend {
         )
     }
 
-    fn read_barrier(&self) -> BoxFuture<'_, Result<(), ReadError>> {
-        Box::pin(async { during(Stage::Barrier, pin!(self.consensus.read_barrier())).await.map(drop) })
+    fn read_barrier<'a>(&'a self, preview: Option<Preview<'a>>) -> BoxFuture<'a, Result<LogId, ReadError>> {
+        Box::pin(async move { during(Stage::Barrier, pin!(self.consensus.read_barrier_with(preview))).await })
+    }
+
+    fn prepare_certificate(&self, ledger: &LedgerName, size: TreeSize) {
+        if self.signer.prepare_certificate(ledger, size) {
+            // Followers sign only what they know to be committed.
+            self.consensus.announce_commit();
+        }
     }
 
     fn consensus(&self) -> Status {

@@ -214,6 +214,8 @@ pub(super) fn with_reason(status: Status) -> Status {
 #[derive(Debug)]
 pub(crate) enum Problem {
     Refused(Status),
+    /// The response cannot be proven from the view that was read, but can from a newer one.
+    Outdated,
     /// The store failed: the node stops.
     Fault(StoreFault),
 }

@@ -1,9 +1,7 @@
-//! The shared handle of the interface, and how a call chooses the state it reads.
+//! The shared handle of the interface, and how a call finds a ledger.
 //!
-//! A read uses one view of one ledger and nothing else: the view after a read barrier (linearizable), or the
-//! current one if its checkpoint was cosigned recently enough (bounded staleness). If a ledger or size that
-//! the caller names is missing here, it is looked up again after a barrier before the call is refused: this
-//! replica may only be behind.
+//! If a ledger or size that the caller names is missing here, it is looked up again after a read barrier before the call is refused:
+//! this replica may only be behind.
 
 use std::{
     path::PathBuf,
@@ -27,14 +25,13 @@ use super::{
     limits::{accounts::Accounts, shares::Pool},
     log::recent_proofs::RecentProofs,
     monitoring::call_metrics::CallMetrics,
-    validation::{Consistency, Options},
 };
 use crate::{
     activity::Activity,
     audit_trail::AuditTrail,
     clock::Clock,
     config::SharedQuotas,
-    consensus::ReadError,
+    consensus::{LogId, Preview, ReadError},
     context::NodeContext,
     conviction::Convictions,
     evidence::EvidenceFiles,
@@ -184,50 +181,19 @@ impl Api {
 
     /// Waits until the applied state includes everything that was acknowledged before the call, revocations too.
     pub(super) async fn read_barrier(&self) -> Result<(), ReadError> {
-        self.backend().read_barrier().await?;
+        self.read_barrier_with(None).await.map(drop)
+    }
+
+    /// The same with a [`Preview`]. Returns the position that was waited for.
+    pub(super) async fn read_barrier_with(&self, preview: Option<Preview<'_>>) -> Result<LogId, ReadError> {
+        // The coercion shortens the lifetime of the trait object to that of the call.
+        let preview = preview.map(|preview| -> Preview<'_> { preview });
+        let position = self.backend().read_barrier(preview).await?;
         // Every read passes here, and a store would move the flag's cache line between CPUs each time.
         if !self.0.is_caught_up.load(Ordering::Relaxed) {
             self.0.is_caught_up.store(true, Ordering::Release);
         }
-        Ok(())
-    }
-
-    /// The view from which a read with these options is answered.
-    pub(super) async fn open(
-        &self,
-        name: &LedgerName,
-        options: &Options,
-        deadline: &Deadline,
-    ) -> Result<Arc<LedgerView>, Problem> {
-        self.check_cosigners(&options.need, "options.min_cosigners")?;
-        let view = self.look(name, options).await?;
-        if !options.prove || !options.need.names_witnesses() {
-            return Ok(view);
-        }
-        // Witnesses sign only some sizes: answer at a witnessed size that is not older than the view.
-        let size = view.size();
-        Ok(self.backend().reach(view, size, options.need, deadline.patience()).await?.view)
-    }
-
-    async fn look(&self, name: &LedgerName, options: &Options) -> Result<Arc<LedgerView>, Problem> {
-        let mut barred = match options.consistency {
-            Consistency::Linearizable => false,
-            Consistency::Stale(bound) => self.is_fresh(name, bound, options.need).await?,
-        };
-        loop {
-            if !barred {
-                self.read_barrier().await?;
-            }
-            let found = find(&self.view(), name).and_then(|ledger| {
-                check_size(&ledger, options.trusted, "options.trusted_size")?;
-                check_index(&ledger, options.at, "options.at")?;
-                Ok(ledger)
-            });
-            match found {
-                Err(_) if barred => barred = false,
-                found => return Ok(found?),
-            }
-        }
+        Ok(position)
     }
 
     /// A ledger of the current view. If it is missing or `enough` refuses it, it is looked up again after a
@@ -255,44 +221,6 @@ impl Api {
     pub(super) async fn latest_certified(&self, ledger: &LedgerView) -> TreeSize {
         self.backend().certify_deferred(ledger, ledger.size()).await;
         self.backend().certified_size(&ledger.head().name).min(ledger.size())
-    }
-
-    /// Whether the newest certified checkpoint was cosigned at most `bound` ago.
-    async fn is_fresh(&self, name: &LedgerName, bound: Duration, need: Requirement) -> Result<bool, Problem> {
-        for attempt in 0..2 {
-            let Ok(ledger) = find(&self.view(), name) else {
-                return Ok(false);
-            };
-            let size = self.backend().certified_size(name).min(ledger.size());
-            let age = self.age_of(&ledger, size, need).await?;
-            if age.is_some_and(|age| age <= bound) {
-                return Ok(true);
-            }
-            if attempt == 0 {
-                self.backend().refresh(name, need).await;
-            }
-        }
-        Ok(false)
-    }
-
-    /// Age of the oldest cosignature that `need` depends on, counting the newest first; `None` if there are
-    /// too few.
-    async fn age_of(
-        &self,
-        ledger: &LedgerView,
-        size: TreeSize,
-        need: Requirement,
-    ) -> Result<Option<Duration>, StoreFault> {
-        let Some(root) = ledger.root_at(size)?.filter(|_| size > TreeSize::ZERO) else {
-            return Ok(None);
-        };
-        let name = &ledger.head().name;
-        let Ok(certified) = self.backend().certified(name, size, root, need, Duration::ZERO).await else {
-            return Ok(None);
-        };
-        let enough = need.enough(self.backend().majority());
-        let now = self.0.parts.node.clock.agreed().as_secs();
-        Ok(certified.age_s(enough, now).map(Duration::from_secs))
     }
 
     /// Refuses to wait for more cosignatures than there are cosigners. Outside witnesses are checked when

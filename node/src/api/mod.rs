@@ -23,6 +23,7 @@
 //! | `monitoring/` | the status and metrics of this node, and what the HTTP port serves |
 //! | `validation/` | checks of every field of a request |
 //! | `interface`, `backend` | the shared handle, and the parts behind it |
+//! | `read_view` | the choice of the view from which a read is served |
 //! | `errors`, `callers` | refusals, and how each kind of caller reads them |
 
 mod admin;
@@ -38,6 +39,7 @@ mod keys;
 mod limits;
 mod log;
 mod monitoring;
+mod read_view;
 mod server;
 #[cfg(test)]
 mod tests;

@@ -34,7 +34,7 @@ use super::{
     outbound::{Follower, Followers, Outbound},
     peer_transport::{PeerError, PeerTransport, RaftHandler},
     probe::{self, Probe},
-    read_index::{ReadError, ReadRounds},
+    read_index::{Preview, ReadError, ReadRounds},
     replicated_state::{Outcome, ReplicatedState},
     retention::Retention,
     settings::ConsensusConfig,
@@ -345,19 +345,26 @@ impl Consensus {
     /// # Errors
     /// See [`ReadError`].
     pub async fn read_barrier(&self) -> Result<LogId, ReadError> {
+        self.read_barrier_with(None).await
+    }
+
+    /// The same, for a read that prepares its response meanwhile.
+    ///
+    /// # Errors
+    /// See [`ReadError`].
+    pub async fn read_barrier_with(&self, preview: Option<Preview<'_>>) -> Result<LogId, ReadError> {
         tokio::select! {
             biased;
             isolation = self.isolated() => Err(isolation.into()),
-            reached = self.reach_barrier() => reached,
+            reached = self.inner.member_reads.barrier(self.applied(), preview) => reached,
         }
     }
 
-    async fn reach_barrier(&self) -> Result<LogId, ReadError> {
-        let position = self.inner.member_reads.ask().await?;
-        let mut applied = self.inner.applied.clone();
-        let reached = applied.wait_for(|applied| next_index(*applied) > position.index).await;
-        reached.map_err(|_| ReadError::Stopped)?;
-        Ok(position)
+    /// On the leader, tells the followers now what is committed, in case a commit notice is being held back.
+    pub fn announce_commit(&self) {
+        let raft = self.inner.raft.clone();
+        // It fails only if consensus has stopped.
+        tokio::spawn(async move { raft.trigger().heartbeat().await.ok() });
     }
 
     /// Completes when this node is isolated, at once if it is: then nothing can be agreed on here.

@@ -30,7 +30,7 @@
 //! | `membership`, `membership_changes` | who takes part, and how that changes |
 //! | `failover`, `lease` | a leader whose process has ended is replaced at once, and one that is back is not |
 //! | `takeover`, `deposition` | an administrator moves leadership through a follower, or against the leader's will |
-//! | `read_index` | the read barrier |
+//! | `read_index`, `read_rounds`, `read_quorum` | the read barrier |
 //! | `condition`, `contact`, `delay`, `candidacy` | how this node is: who hears whom, how quick it is, whether it should lead |
 //! | `probe` | the condition of the other voters, and the round trip to each |
 //! | `settings`, `status` | timings and bounds; what consensus says about itself |
@@ -73,6 +73,7 @@ mod peer_transport;
 mod probe;
 mod read_index;
 mod read_quorum;
+mod read_rounds;
 mod refusal;
 mod replicated_state;
 mod retention;
@@ -98,7 +99,7 @@ pub use membership_changes::Progress;
 pub use outbound::VoterState;
 pub use peer_transport::{AppendAnswers, PeerAnswer, PeerError, PeerTransport, RaftAnswer, RaftHandler};
 pub use probe::Probe;
-pub use read_index::ReadError;
+pub use read_index::{Preview, PreviewStep, ReadError};
 pub use refusal::{Malformed, Refusal, RefusalCode};
 pub use replicated_state::{
     CommittedEntry, InstallError, NewSnapshot, Outcome, Position, ReplicatedState, SnapshotHandle,

@@ -1,31 +1,40 @@
 //! Linearizable reads by Raft's ReadIndex: a round with a quorum gives a position, and any node that has applied it may
 //! answer.
 //!
-//! A round that starts after a read arrived serves that read, and a thousand that arrived with it: callers
-//! wait in a queue, one round runs at a time, and each round takes everybody who is waiting. A quorum
-//! [confirms the leader](super::read_quorum) in every round; a lease is never trusted (clocks may jump, and
-//! fast failover revokes leases early).
+//! Reads share [rounds](super::read_rounds). A quorum [confirms the leader](super::read_quorum) in every round; a lease is never
+//! trusted (clocks may jump, and fast failover revokes leases early).
 
-use futures::future::BoxFuture;
 use openraft::{
     LinearizerOption, ReadPolicy,
     errors::{LinearizableReadError, RaftError},
 };
 use quorate_proto::peer::v1 as pb;
-use tokio::{
-    sync::{mpsc, oneshot},
-    task::JoinHandle,
-};
+use tokio::{sync::watch, task::JoinHandle};
 
-use crate::store::log::LogId;
+use crate::store::log::{LogId, next_index};
 
 use super::{
-    contact::Isolation, membership::NodeId, openraft_state_machine::Raft, openraft_types::from_raft_id,
-    outbound::Outbound, peer_transport::PeerError, read_quorum,
+    contact::Isolation,
+    membership::NodeId,
+    openraft_state_machine::Raft,
+    openraft_types::from_raft_id,
+    outbound::Outbound,
+    peer_transport::PeerError,
+    read_quorum,
+    read_rounds::{self, OVERLAP, Reply},
 };
 
-/// Reads that wait for a round, at most; more wait to be queued.
-const QUEUE: usize = 4096;
+/// Lets a read take a view of the state before its barrier ends. Only the barrier's result says whether that view may be used.
+pub type Preview<'a> = &'a mut (dyn FnMut(PreviewStep) + Send);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PreviewStep {
+    /// The applied state may include the position that will be confirmed. This is so when the read arrives, and on the leader again
+    /// once it has applied its commit position.
+    Take,
+    /// The state is behind the position. A node may take long to catch up, and its reads should not keep old views in memory meanwhile.
+    Discard,
+}
 
 /// Why there is no read position.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -51,17 +60,15 @@ pub enum ReadError {
 
 type Answer = Result<LogId, ReadError>;
 
-/// A queue of reads, served in rounds.
-#[derive(Clone, Debug)]
-pub(crate) struct ReadRounds {
-    queue: mpsc::Sender<oneshot::Sender<Answer>>,
-}
+type Round = read_rounds::Round<ReadError>;
+
+pub(crate) type ReadRounds = read_rounds::ReadRounds<ReadError>;
 
 impl ReadRounds {
-    /// The reads that this node serves as the leader.
+    /// The reads that this node serves as the leader. They do not overlap, because each waits for the heartbeats in flight.
     pub(crate) fn of_leader(raft: &Raft) -> (Self, JoinHandle<()>) {
         let raft = raft.clone();
-        Self::start(move || Box::pin(leader_round(raft.clone())))
+        Self::start(1, move |_| Box::pin(leader_round(raft.clone())))
     }
 
     /// The reads of this node's clients, whoever leads.
@@ -72,31 +79,61 @@ impl ReadRounds {
         outbound: &Outbound,
     ) -> (Self, JoinHandle<()>) {
         let (raft, local, outbound) = (raft.clone(), local.clone(), outbound.clone());
-        Self::start(move || Box::pin(member_round(own, raft.clone(), local.clone(), outbound.clone())))
-    }
-
-    /// Serves reads with `round`; the task ends when all handles are dropped.
-    fn start(round: impl Fn() -> BoxFuture<'static, Answer> + Send + 'static) -> (Self, JoinHandle<()>) {
-        let (queue, mut waiting) = mpsc::channel::<oneshot::Sender<Answer>>(QUEUE);
-        let task = tokio::spawn(async move {
-            let mut readers = Vec::new();
-            while waiting.recv_many(&mut readers, QUEUE).await > 0 {
-                let answer = round().await;
-                for reader in readers.drain(..) {
-                    // The reader may have given up.
-                    reader.send(answer.clone()).ok();
-                }
-            }
-        });
-        (Self { queue }, task)
+        Self::start(OVERLAP, move |round| {
+            Box::pin(member_round(own, raft.clone(), local.clone(), outbound.clone(), round))
+        })
     }
 
     /// A position that everything acknowledged before this call is at or below.
     pub(crate) async fn ask(&self) -> Answer {
-        let (reader, answer) = oneshot::channel();
-        self.queue.send(reader).await.map_err(|_| ReadError::Stopped)?;
-        answer.await.map_err(|_| ReadError::Stopped)?
+        confirmed(self.join(None).await.await.ok())
     }
+
+    /// Obtains such a position, and waits until it is applied.
+    pub(crate) async fn barrier(
+        &self,
+        mut applied: watch::Receiver<Option<LogId>>,
+        mut preview: Option<Preview<'_>>,
+    ) -> Answer {
+        let wants_from = preview.is_some().then(|| next_index(*applied.borrow()));
+        let mut tell = |step| {
+            if let Some(preview) = &mut preview {
+                preview(step);
+            }
+        };
+        tell(PreviewStep::Take);
+        let mut reply = self.join(wants_from).await.await.ok();
+        if let Some(Reply::Unconfirmed(position, next)) = reply {
+            tell(PreviewStep::Discard);
+            // The position is committed, so it will be applied even if this node no longer leads.
+            wait_until_applied(&mut applied, position).await?;
+            tell(PreviewStep::Take);
+            reply = next.await.ok();
+        }
+        let confirmed = confirmed(reply)?;
+        if next_index(*applied.borrow()) <= confirmed.index {
+            tell(PreviewStep::Discard);
+            wait_until_applied(&mut applied, confirmed).await?;
+        }
+        Ok(confirmed)
+    }
+}
+
+/// The result in the last reply to a read.
+fn confirmed(reply: Option<Reply<ReadError>>) -> Answer {
+    match reply {
+        Some(Reply::Confirmed(position)) => Ok(position),
+        Some(Reply::Failed(error)) => Err(error),
+        Some(Reply::Unconfirmed(..)) | None => Err(ReadError::Stopped),
+    }
+}
+
+async fn wait_until_applied(
+    applied: &mut watch::Receiver<Option<LogId>>,
+    position: LogId,
+) -> Result<(), ReadError> {
+    let reached = applied.wait_for(|applied| next_index(*applied) > position.index).await;
+    reached.map(drop).map_err(|_| ReadError::Stopped)
 }
 
 /// One round of heartbeats of a node that believes it leads.
@@ -113,23 +150,35 @@ async fn leader_round(raft: Raft) -> Answer {
 }
 
 /// One round of a node that leads, or knows no leader.
-async fn own_round(own: NodeId, raft: &Raft, local: &ReadRounds, outbound: &Outbound) -> Answer {
-    match read_quorum::on_leader(own, raft, outbound).await.map_err(|_| ReadError::NoQuorum)? {
+async fn own_round(
+    own: NodeId,
+    raft: &Raft,
+    local: &ReadRounds,
+    outbound: &Outbound,
+    round: &mut Round,
+) -> Answer {
+    match read_quorum::on_leader(own, raft, outbound, round).await.map_err(|_| ReadError::NoQuorum)? {
         Some(position) => Ok(position),
         None => local.ask().await,
     }
 }
 
 /// One round of any node: its own if it leads, the leader's otherwise.
-async fn member_round(own: NodeId, raft: Raft, local: ReadRounds, outbound: Outbound) -> Answer {
+async fn member_round(
+    own: NodeId,
+    raft: Raft,
+    local: ReadRounds,
+    outbound: Outbound,
+    round: &mut Round,
+) -> Answer {
     let leader = match raft.current_leader().await {
         Some(leader) if leader != own => leader,
-        _ => match own_round(own, &raft, &local, &outbound).await {
+        _ => match own_round(own, &raft, &local, &outbound, round).await {
             Err(ReadError::NotLeader { leader: Some(leader) }) if leader != own => leader,
             other => return other,
         },
     };
-    match read_quorum::on_follower(own, leader, &raft, &outbound).await? {
+    match read_quorum::on_follower(own, leader, &raft, &outbound, round.concurrent).await? {
         Some(pb::read_index_response::Result::ReadLogId(position)) => Ok(position.into()),
         Some(pb::read_index_response::Result::NotLeader(other)) => {
             Err(ReadError::NotLeader { leader: (other.leader != 0).then_some(other.leader) })

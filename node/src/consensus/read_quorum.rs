@@ -23,14 +23,19 @@ use super::{
     openraft_types::{from_raft_id, from_raft_vote},
     outbound::Outbound,
     peer_transport::PeerError,
+    read_rounds::Round,
 };
 use crate::store::log::{LogId, LogStore};
 
 /// The shortest time for which a follower waits for other voters after the leader has responded.
 const LEAST_WAIT: Duration = Duration::from_millis(5);
 
-/// Requests in flight to one voter, beyond which reads do without it. Rounds follow each other as fast as the nearest quorum responds.
-const MOST_IN_FLIGHT: u32 = 4;
+/// Requests in flight to one voter for each concurrent round, beyond which reads do without it. Rounds follow each other as fast as the
+/// nearest quorum responds, so requests to a slower voter accumulate.
+const IN_FLIGHT_PER_ROUND: u32 = 4;
+
+/// The limit for all rounds together. Requests to a paused voter time out, and HTTP/2 closes a connection with 20 such streams.
+const MOST_IN_FLIGHT: u32 = 16;
 
 /// The leader's commit position and voters at one moment. `None` if this node does not lead, or has not committed an entry of its own
 /// term, before which its position may be behind that of an earlier leader.
@@ -55,13 +60,17 @@ pub(super) fn own_term(log: &LogStore) -> u64 {
 ///
 /// # Errors
 /// No quorum responded in time.
-pub(super) async fn on_leader(
+pub(super) async fn on_leader<E: Clone>(
     own: NodeId,
     raft: &Raft,
     outbound: &Outbound,
+    round: &mut Round<E>,
 ) -> Result<Option<LogId>, Elapsed> {
     let Some(read) = unconfirmed(raft).await else { return Ok(None) };
-    let terms = Terms::ask(&[own], raft, outbound);
+    let terms = Terms::ask(&[own], raft, outbound, round.concurrent);
+    if let Some(position) = read.position {
+        round.announce(position.into());
+    }
     Ok(timeout(outbound.timeouts.vote, terms.confirm(own, read)).await?.map(Into::into))
 }
 
@@ -71,9 +80,10 @@ pub(super) async fn on_follower(
     leader: NodeId,
     raft: &Raft,
     outbound: &Outbound,
+    rounds: u32,
 ) -> Result<Option<Position>, PeerError> {
     let began = Instant::now();
-    let mut terms = Terms::ask(&[own, leader], raft, outbound);
+    let mut terms = Terms::ask(&[own, leader], raft, outbound, rounds);
     terms.known.insert(own, own_term(&outbound.log));
     let read = match outbound.read_index(leader, true).await?.result {
         Some(Position::Unconfirmed(read)) => read,
@@ -96,15 +106,15 @@ struct Terms {
 type TermOf = Result<(NodeId, Option<u64>), PeerError>;
 
 impl Terms {
-    /// Asks all voters besides `present`, unless those are a quorum as far as this node knows.
-    fn ask(present: &[NodeId], raft: &Raft, outbound: &Outbound) -> Self {
+    /// Asks all voters besides `present`, unless those are a quorum as far as this node knows. `rounds` are running concurrently.
+    fn ask(present: &[NodeId], raft: &Raft, outbound: &Outbound, rounds: u32) -> Self {
         let membership = raft.metrics().borrow_watched().membership_config.clone();
         let is_present = |node: &NodeId| present.contains(node);
         let is_quorum = membership.get_joint_config().iter().all(|set| is_majority(set.iter(), is_present));
         let others = membership.voter_ids().filter(|node| !is_quorum && !is_present(node));
         Self {
             known: BTreeMap::new(),
-            asked: others.filter_map(|node| ask_for_term(node, outbound)).collect(),
+            asked: others.filter_map(|node| ask_for_term(node, outbound, rounds)).collect(),
         }
     }
 
@@ -121,8 +131,10 @@ impl Terms {
 }
 
 /// The request outlives its round: a peer closes a connection on which many calls are cancelled.
-fn ask_for_term(node: NodeId, outbound: &Outbound) -> Option<JoinHandle<TermOf>> {
-    if outbound.followers.get(node).term_requests >= MOST_IN_FLIGHT {
+fn ask_for_term(node: NodeId, outbound: &Outbound, rounds: u32) -> Option<JoinHandle<TermOf>> {
+    if outbound.followers.get(node).term_requests
+        >= IN_FLIGHT_PER_ROUND.saturating_mul(rounds).min(MOST_IN_FLIGHT)
+    {
         return None;
     }
     outbound.followers.update(node, |voter| voter.term_requests += 1);

@@ -133,6 +133,17 @@ impl Signer {
         self.wait(ledger, size, root, required, timeout, true).await
     }
 
+    /// Starts the certification of a checkpoint that a call is about to wait for. Returns true if that paused batching.
+    pub fn prepare_certificate(&self, ledger: &LedgerName, size: TreeSize) -> bool {
+        if self.certified_size(ledger) >= size {
+            return false;
+        }
+        let was_batching = !crate::state_machine::CheckpointSink::is_awaited(self);
+        self.pause_batching();
+        self.demand(|deferral| deferral.demand(ledger, size));
+        was_batching
+    }
+
     /// Whether a checkpoint is certified by now.
     pub(crate) async fn is_certified(&self, ledger: &LedgerName, size: TreeSize, root: Hash) -> bool {
         let majority = Requirement::default();

@@ -226,7 +226,7 @@ fn outcome<A>(result: &Result<A, Problem>) -> String {
     let refusal = match result {
         Ok(_) => return "done".to_owned(),
         Err(Problem::Refused(status)) => convert::detail(status),
-        Err(Problem::Fault(_)) => None,
+        Err(Problem::Outdated | Problem::Fault(_)) => None,
     };
     refusal.filter(|detail| detail.no_effect).map_or_else(|| "unknown".to_owned(), |detail| detail.reason)
 }

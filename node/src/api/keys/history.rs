@@ -27,6 +27,7 @@ use crate::{
     store::state::{AsOf, LedgerView},
 };
 
+#[derive(Clone)]
 struct Asked {
     key: Vec<u8>,
     direction: Direction,
@@ -54,7 +55,6 @@ impl Api {
     ) -> Result<v1::HistoryResponse, Problem> {
         let (name, limit, options) = validation::history(&request)?;
         let token = HistoryToken::read(&request)?;
-        let ledger = self.open(&name, &options, &deadline).await?;
         let asked = Asked {
             key: request.key.to_vec(),
             direction: if request.oldest_first { Direction::Ascending } else { Direction::Descending },
@@ -62,15 +62,27 @@ impl Api {
             at: options.at,
             start: token.map(|token| token.next),
         };
+        let respond = |ledger| self.history_from(ledger, &request, asked.clone(), options, &deadline);
+        self.read(&name, &options, &deadline, respond).await
+    }
+
+    async fn history_from(
+        &self,
+        ledger: Arc<LedgerView>,
+        request: &v1::HistoryRequest,
+        asked: Asked,
+        options: Options,
+        deadline: &Deadline,
+    ) -> Result<v1::HistoryResponse, Problem> {
         let view = Arc::clone(&ledger);
         let page = blocking(move || page(&view, &asked, &options)).await?;
         Ok(v1::HistoryResponse {
-            checkpoint: self.checkpoint_of(&ledger, &options, &deadline).await?,
+            checkpoint: self.checkpoint_of(&ledger, &options, deadline).await?,
             state_proof: page.state_proof.into(),
             superseded_by: page.superseded_by,
             writes: page.writes,
             erasures: page.erasures,
-            next_page_token: page.next.map(|next| HistoryToken { next }.write(&request)).unwrap_or_default(),
+            next_page_token: page.next.map(|next| HistoryToken { next }.write(request)).unwrap_or_default(),
             size: ledger.size().get(),
         })
     }

@@ -83,7 +83,7 @@ impl Reader {
             Held::Value(contents) => item.contents = Some(contents),
             Held::Erased(by) => {
                 item.state = KeyState::Erased;
-                item.erased_by = Some(self.prover.showing(by, write.key())?);
+                item.erased_by = Some(self.prover.erasure(by, write.key())?);
             }
         }
         Ok(item)

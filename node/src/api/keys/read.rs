@@ -2,7 +2,7 @@
 //!
 //! Clients judge by certified times whether a value has expired: that of the commit leaf, or of the cosignatures if it
 //! is later. Where nobody writes, these stand still. So before a node shows a value that has expired by the agreed time, it
-//! has the checkpoint cosigned again ([`Api::is_dated`]). It never just leaves the value out: nothing would prove that.
+//! has the checkpoint cosigned again ([`Api::prove_expiry`]). It never just leaves the value out: nothing would prove that.
 
 use std::{sync::Arc, time::Duration};
 
@@ -26,9 +26,6 @@ use crate::{
 /// to pass first. Without them, the value is shown as of the older ones.
 const DATED_WITHIN: Duration = Duration::from_secs(2);
 
-/// Pause before a ledger is read again that has grown while newer cosignatures were waited for.
-const READ_AGAIN_AFTER: Duration = Duration::from_millis(10);
-
 impl Api {
     pub(in crate::api) async fn answer_get(
         &self,
@@ -37,26 +34,33 @@ impl Api {
     ) -> Result<v1::GetResponse, Problem> {
         let (name, options) = validation::get(&request)?;
         let dated = self.dated_until(&deadline);
-        loop {
-            let ledger = self.open(&name, &options, &deadline).await?;
-            let mut reader = self.reader(&ledger, &options)?;
-            let answer = reader.read(&request.key)?;
-            let item = answer.item.map(v1::Item::from);
-            if !self.is_dated(&ledger, &options, item.iter(), &dated).await {
-                continue;
-            }
-            let state_proof = if options.prove && !answer.is_superseded {
-                reader.state_proof(&Query::Key(request.key.to_vec()))?
-            } else {
-                Vec::new()
-            };
-            return Ok(v1::GetResponse {
-                checkpoint: self.checkpoint_of(&ledger, &options, &deadline).await?,
-                state_proof: state_proof.into(),
-                item,
-                size: ledger.size().get(),
-            });
-        }
+        let respond = |ledger| self.get_from(ledger, &request.key, &options, &deadline, &dated);
+        self.read(&name, &options, &deadline, respond).await
+    }
+
+    async fn get_from(
+        &self,
+        ledger: Arc<LedgerView>,
+        key: &[u8],
+        options: &Options,
+        deadline: &Deadline,
+        dated: &Deadline,
+    ) -> Result<v1::GetResponse, Problem> {
+        let mut reader = self.reader(&ledger, options)?;
+        let answer = reader.read(key)?;
+        let item = answer.item.map(v1::Item::from);
+        self.prove_expiry(&ledger, options, item.iter(), dated).await?;
+        let state_proof = if options.prove && !answer.is_superseded {
+            reader.state_proof(&Query::Key(key.to_vec()))?
+        } else {
+            Vec::new()
+        };
+        Ok(v1::GetResponse {
+            checkpoint: self.checkpoint_of(&ledger, options, deadline).await?,
+            state_proof: state_proof.into(),
+            item,
+            size: ledger.size().get(),
+        })
     }
 
     /// The values of several keys under one checkpoint. Each answer has its own state proof, also as of a log
@@ -67,55 +71,60 @@ impl Api {
         deadline: Deadline,
     ) -> Result<v1::GetManyResponse, Problem> {
         let (name, options) = validation::get_many(&request)?;
-        let most = self.parts().node.limits.message_bytes;
         let dated = self.dated_until(&deadline);
-        loop {
-            let ledger = self.open(&name, &options, &deadline).await?;
-            let (reader, keys) = (self.reader(&ledger, &options)?, request.keys.clone());
-            let answers = blocking(move || answers(reader, keys, options.prove, most)).await?;
-            let items = answers.iter().filter_map(|answer| answer.item.as_ref());
-            if !self.is_dated(&ledger, &options, items, &dated).await {
-                continue;
-            }
-            return Ok(v1::GetManyResponse {
-                checkpoint: self.checkpoint_of(&ledger, &options, &deadline).await?,
-                answers,
-                size: ledger.size().get(),
-            });
-        }
+        let respond = |ledger| self.get_many_from(ledger, request.keys.clone(), &options, &deadline, &dated);
+        self.read(&name, &options, &deadline, respond).await
     }
 
-    /// Until when [`Api::is_dated`] may wait.
+    async fn get_many_from(
+        &self,
+        ledger: Arc<LedgerView>,
+        keys: Vec<Bytes>,
+        options: &Options,
+        deadline: &Deadline,
+        dated: &Deadline,
+    ) -> Result<v1::GetManyResponse, Problem> {
+        let most = self.parts().node.limits.message_bytes;
+        let reader = self.reader(&ledger, options)?;
+        let prove = options.prove;
+        let answers = blocking(move || answers(reader, keys, prove, most)).await?;
+        let items = answers.iter().filter_map(|answer| answer.item.as_ref());
+        self.prove_expiry(&ledger, options, items, dated).await?;
+        Ok(v1::GetManyResponse {
+            checkpoint: self.checkpoint_of(&ledger, options, deadline).await?,
+            answers,
+            size: ledger.size().get(),
+        })
+    }
+
+    /// Until when [`Api::prove_expiry`] may wait.
     pub(in crate::api) fn dated_until(&self, deadline: &Deadline) -> Deadline {
         Deadline::after(&self.parts().node.clock, deadline.patience().min(DATED_WITHIN))
     }
 
     /// Has a view's head cosigned again if one of these items, read from it, has expired by the agreed time and not
-    /// yet by the certified time. False if the ledger has grown meanwhile: then it has to be read again.
-    pub(in crate::api) async fn is_dated(
+    /// yet by the certified time. Fails with [`Problem::Outdated`] if the ledger has grown since the view.
+    pub(in crate::api) async fn prove_expiry(
         &self,
         ledger: &LedgerView,
         options: &Options,
         items: impl Iterator<Item = &v1::Item>,
         until: &Deadline,
-    ) -> bool {
+    ) -> Result<(), Problem> {
         if !options.prove || options.at.is_some() {
-            return true;
+            return Ok(());
         }
         let Some(expired) = newest_expiry(items, ledger.head().time, self.parts().node.clock.agreed()) else {
-            return true;
+            return Ok(());
         };
         let patience = until.remaining();
         if patience.is_zero() {
-            return true;
+            return Ok(());
         }
         let (name, size) = (&ledger.head().name, ledger.size());
         let since = expired.get().div_ceil(Micros::PER_SECOND);
         let is_head = self.backend().cosigned_since(name, size, options.need, since, patience).await;
-        if !is_head {
-            tokio::time::sleep(READ_AGAIN_AFTER).await;
-        }
-        is_head
+        if is_head { Ok(()) } else { Err(Problem::Outdated) }
     }
 
     /// A reader for keys of a view, with these options.

@@ -51,32 +51,44 @@ impl Api {
         if let Some(token) = &token {
             question.range = rest(&question, &token.next)?;
         }
-        let options = question.options;
         let dated = self.dated_until(&deadline);
-        loop {
-            let ledger = self.open(&question.ledger, &options, &deadline).await?;
-            check_index(&ledger, token.as_ref().map(|token| token.at), "page_token")?;
-            let last = ledger.size().last_index();
-            let at = token.as_ref().map(|token| token.at).or(options.at).or(last);
-            let at = at.ok_or_else(|| misplaced(LogIndex::default(), "a ledger has leaves"))?;
-            let reader = self.scan_reader(&ledger, &question, at)?;
-            let (view, asked) = (Arc::clone(&ledger), question.clone());
-            let page = blocking(move || page(reader, &view, &asked, at)).await?;
-            // A page of an earlier state shows what had expired then.
-            if last == Some(at) && !self.is_dated(&ledger, &options, page.items.iter(), &dated).await {
-                continue;
-            }
-            let next = page.next.map(|next| ScanToken { at, next }.write(&request));
-            return Ok(v1::ScanResponse {
-                checkpoint: self.checkpoint_of(&ledger, &options, &deadline).await?,
-                state_proof: page.state_proof.into(),
-                covered: Some(page.covered.into()),
-                items: page.items,
-                next_page_token: next.unwrap_or_default(),
-                size: ledger.size().get(),
-                at: at.get(),
-            });
+        let continued_at = token.map(|token| token.at);
+        let respond = |ledger| self.scan_from(ledger, &request, &question, continued_at, &deadline, &dated);
+        self.read(&question.ledger, &question.options, &deadline, respond).await
+    }
+
+    /// `continued_at` is the log index as of which the earlier pages were read.
+    async fn scan_from(
+        &self,
+        ledger: Arc<LedgerView>,
+        request: &v1::ScanRequest,
+        question: &ScanQuestion,
+        continued_at: Option<LogIndex>,
+        deadline: &Deadline,
+        dated: &Deadline,
+    ) -> Result<v1::ScanResponse, Problem> {
+        let options = &question.options;
+        check_index(&ledger, continued_at, "page_token")?;
+        let last = ledger.size().last_index();
+        let at = continued_at.or(options.at).or(last);
+        let at = at.ok_or_else(|| misplaced(LogIndex::default(), "a ledger has leaves"))?;
+        let reader = self.scan_reader(&ledger, question, at)?;
+        let (view, asked) = (Arc::clone(&ledger), question.clone());
+        let page = blocking(move || page(reader, &view, &asked, at)).await?;
+        // A page of an earlier state shows what had expired then.
+        if last == Some(at) {
+            self.prove_expiry(&ledger, options, page.items.iter(), dated).await?;
         }
+        let next = page.next.map(|next| ScanToken { at, next }.write(request));
+        Ok(v1::ScanResponse {
+            checkpoint: self.checkpoint_of(&ledger, options, deadline).await?,
+            state_proof: page.state_proof.into(),
+            covered: Some(page.covered.into()),
+            items: page.items,
+            next_page_token: next.unwrap_or_default(),
+            size: ledger.size().get(),
+            at: at.get(),
+        })
     }
 
     fn scan_reader(

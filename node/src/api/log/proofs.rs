@@ -106,6 +106,12 @@ impl Prover {
         found.ok_or_else(|| Problem::Fault(misplaced(index, "a transaction has to be here")))
     }
 
+    /// The transaction at `by`, which erased a value of `key`.
+    pub(crate) fn erasure(&mut self, by: LogIndex, key: &[u8]) -> Result<TransactionProof, Problem> {
+        check_erasure(&self.ledger, by)?;
+        self.showing(by, key)
+    }
+
     /// The transaction that wrote `key`, with its meta, that operation and its contents; and the transaction
     /// that erased the contents, if there is one.
     pub(crate) fn write(
@@ -121,7 +127,7 @@ impl Prover {
                 transaction.operations.iter_mut().for_each(|shown| shown.contents = Some(contents.clone()));
                 None
             }
-            Held::Erased(by) => Some(self.showing(by, key)?),
+            Held::Erased(by) => Some(self.erasure(by, key)?),
         };
         Ok((transaction, erased))
     }
@@ -210,6 +216,11 @@ fn revealed(
     let operation = operations.get(place).cloned();
     let operation = operation.ok_or_else(|| misplaced(index, "an operation has to be here"))?;
     Ok(RevealedOperation { operation, position, path, contents: None })
+}
+
+/// Checks that a view contains the erasure at `by`. Contents are read as they are now, so it may be newer.
+pub(crate) fn check_erasure(ledger: &LedgerView, by: LogIndex) -> Result<(), Problem> {
+    if ledger.size().contains(by) { Ok(()) } else { Err(Problem::Outdated) }
 }
 
 /// The meta of the transaction at `index`; `None` if it was erased.

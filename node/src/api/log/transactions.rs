@@ -49,10 +49,22 @@ impl Api {
         validation::which(&request, ANONYMOUS)?;
         // `at` has no meaning here.
         let options = Options { at: None, ..Options::new(request.options.as_ref())? };
-        let ledger = self.open(&name, &options, &deadline).await?;
+        let respond = |ledger| self.transaction_from(ledger, &request, origin, &options, &deadline);
+        self.read(&name, &options, &deadline, respond).await
+    }
+
+    async fn transaction_from(
+        &self,
+        ledger: Arc<LedgerView>,
+        request: &v1::GetTransactionRequest,
+        origin: &CallOrigin,
+        options: &Options,
+        deadline: &Deadline,
+    ) -> Result<v1::GetTransactionResponse, Problem> {
+        let name = &ledger.head().name;
         // Only now: a node that has just joined did not know the caller's key before it caught up.
-        let caller = self.permit("GetTransaction", origin, &request)?;
-        let index = match validation::which(&request, &caller.name)? {
+        let caller = self.permit("GetTransaction", origin, request)?;
+        let index = match validation::which(request, &caller.name)? {
             Which::Index(index) => {
                 check_index(&ledger, Some(index), "index")?;
                 index
@@ -67,15 +79,16 @@ impl Api {
         };
         let view = Arc::clone(&ledger);
         let size = options.prove.then(|| ledger.size());
-        let transaction = blocking(move || whole(&view, index, size, request.contents)).await?;
+        let contents = request.contents;
+        let transaction = blocking(move || whole(&view, index, size, contents)).await?;
         let meta = transaction.meta.as_ref().map(|meta| v1::TransactionMeta::decode(&*meta.bytes));
         let author = meta.and_then(Result::ok).unwrap_or_default().author;
-        if !caller.reads(&self.view().cluster().access, &name, (&author, request.contents)) {
+        if !caller.reads(&self.view().cluster().access, name, (&author, contents)) {
             let problem = format!("{} may read only its own transactions in ledger {name}", caller.name);
             return Err(Reason::NotPermitted.refuse(problem).into());
         }
         Ok(v1::GetTransactionResponse {
-            checkpoint: self.checkpoint_of(&ledger, &options, &deadline).await?,
+            checkpoint: self.checkpoint_of(&ledger, options, deadline).await?,
             transaction: Some(transaction.into()),
         })
     }
@@ -158,8 +171,10 @@ fn whole(
     transaction.meta = proofs::meta(ledger, index)?;
     if contents && let Some(stored) = ledger.contents(index)? {
         for (shown, held) in transaction.operations.iter_mut().zip(stored.operations) {
-            if let StoredContent::Present(content) = held {
-                shown.contents = Some(proofs::contents(content, index)?);
+            match held {
+                StoredContent::Present(content) => shown.contents = Some(proofs::contents(content, index)?),
+                StoredContent::Erased { by } => proofs::check_erasure(ledger, by)?,
+                StoredContent::Nothing => {}
             }
         }
     }

@@ -130,6 +130,9 @@ impl Api {
     pub(in crate::api) fn refusal(&self, problem: Problem) -> Status {
         match problem {
             Problem::Refused(status) => self.with_leader_address(status),
+            Problem::Outdated => {
+                Reason::Timeout.refuse("the ledger changed during the call: send the same request again")
+            }
             Problem::Fault(fault) => {
                 let text = fault.to_string();
                 self.parts().node.health.fail(text.clone());

@@ -88,7 +88,7 @@ async fn so_is_each_message_of_a_subscription() {
     let world = behind().await;
     let asked = v1::SubscribeRequest { ledger: "default".to_owned(), contents: true, ..Default::default() };
     let mut feed = world.api.subscribe(Request::new(asked)).await.unwrap().into_inner();
-    world.fake.read_barrier().await.unwrap();
+    world.fake.read_barrier(None).await.unwrap();
     let refusal = feed.next().await.unwrap().unwrap_err();
     assert_eq!(refusal.code(), Code::Unauthenticated, "{refusal}");
 }

@@ -6,6 +6,7 @@ mod behind;
 mod closed;
 mod commit;
 mod commit_stream;
+mod early_views;
 mod epochs;
 mod expiry;
 mod history;

@@ -36,7 +36,7 @@ use crate::{
     api::{Api, ApiParts, Backend},
     clock::{Clock, ManualClock},
     config::Limits,
-    consensus::{self, ReadError, Role},
+    consensus::{self, Preview, ReadError, Role},
     context::NodeContext,
     health::{DiskGuard, Health},
     sequencer::SubmitError,
@@ -78,6 +78,10 @@ pub(super) struct Fake {
     pub(super) barriers: AtomicUsize,
     /// What was committed while this node was away: the next barrier applies it.
     pub(super) missed: Mutex<Vec<Request>>,
+    /// What others commit during the next barrier, after its position.
+    pub(super) concurrent: Mutex<Vec<Request>>,
+    /// The sizes whose certification was started ahead of a read.
+    pub(super) prepared: Mutex<Vec<u64>>,
     /// How often it was said that somebody will wait for a certificate.
     pub(super) pauses: AtomicUsize,
     /// How often newer cosignatures were waited for and came.
@@ -121,15 +125,26 @@ impl Backend for Fake {
         })
     }
 
-    fn read_barrier(&self) -> BoxFuture<'_, Result<(), ReadError>> {
+    fn read_barrier<'a>(&'a self, preview: Option<Preview<'a>>) -> BoxFuture<'a, Result<LogId, ReadError>> {
         self.barriers.fetch_add(1, Ordering::Relaxed);
         if let Some(error) = self.read_error.lock().unwrap().clone() {
             return Box::pin(async { Err(error) });
         }
+        if let Some(preview) = preview {
+            preview(consensus::PreviewStep::Take);
+        }
         for request in std::mem::take(&mut *self.missed.lock().unwrap()) {
             self.block(vec![request]);
         }
-        Box::pin(async { Ok(()) })
+        let position = self.state.view().applied().last.unwrap();
+        for request in std::mem::take(&mut *self.concurrent.lock().unwrap()) {
+            self.block(vec![request]);
+        }
+        Box::pin(async move { Ok(position) })
+    }
+
+    fn prepare_certificate(&self, _: &LedgerName, size: TreeSize) {
+        self.prepared.lock().unwrap().push(size.get());
     }
 
     fn consensus(&self) -> consensus::Status {
@@ -297,6 +312,8 @@ impl World {
             read_error: Mutex::default(),
             barriers: AtomicUsize::new(0),
             missed: Mutex::default(),
+            concurrent: Mutex::default(),
+            prepared: Mutex::default(),
             pauses: AtomicUsize::new(0),
             renewals: AtomicUsize::new(0),
             silence: Mutex::default(),
@@ -381,13 +398,16 @@ impl World {
         }
     }
 
-    /// A later set with the same members.
-    pub(super) async fn next_epoch(&self) {
+    /// The request for a later set with the same members.
+    pub(super) fn epoch_change(&self) -> Request {
         let set = self.fake.state.view().cluster().registry.next_set();
         let put = Put { salt: vec![2; 16].into(), value: set.encode_to_vec().into(), ..Put::default() };
         let write = Write { key: COSIGNERS_KEY.to_vec().into(), put: Some(put), erase: None };
-        let request = Request { ledger: "_system".to_owned(), ..self.bare(vec![write]) };
-        let outcome = self.fake.submit(request, Duration::MAX).await.unwrap();
+        Request { ledger: "_system".to_owned(), ..self.bare(vec![write]) }
+    }
+
+    pub(super) async fn next_epoch(&self) {
+        let outcome = self.fake.submit(self.epoch_change(), Duration::MAX).await.unwrap();
         assert!(matches!(outcome, RequestOutcome::Committed(_)), "{outcome:?}");
     }
 

@@ -251,7 +251,7 @@ impl Api {
                     .refuse(format!("committed at log index {index}, but {text}; {advice}"))
                     .into()
             }
-            fault @ Problem::Fault(_) => fault,
+            other @ (Problem::Outdated | Problem::Fault(_)) => other,
         })?;
         Ok(v1::CommitResponse {
             transaction: Some(transaction.into()),

@@ -1,11 +1,11 @@
 //! Linearizable reads that the reading node confirms itself, and their fallback.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering, time::Duration};
 
 use tokio::time::timeout;
 
-use super::harness::{Cluster, calm};
-use crate::consensus::ConsensusConfig;
+use super::harness::{Cluster, calm, eventually};
+use crate::consensus::{ConsensusConfig, PreviewStep};
 
 /// Node 1 leads, and never notices that it should not.
 fn patient(config: &mut ConsensusConfig) {
@@ -58,4 +58,23 @@ async fn reads_are_current_whichever_nodes_run_an_older_release() {
             assert_eq!(node.toy.present().blocks.len(), blocks);
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_leader_previews_its_commit_position_before_that_is_confirmed() {
+    let cluster = written(3, patient).await;
+    let leader = cluster.node(1);
+    // The block is committed, but not applied, when the read arrives.
+    leader.toy.held.store(true, Ordering::Relaxed);
+    let before = leader.consensus.log().bounds().committed;
+    let _proposal = leader.consensus.submit(1, "second".into()).await.unwrap();
+    eventually("the commit", || (leader.consensus.log().bounds().committed > before).then_some(())).await;
+    let mut seen = Vec::new();
+    let mut preview =
+        |step| seen.push((step == PreviewStep::Take).then(|| leader.toy.present().blocks.len()));
+    let (position, ()) = tokio::join!(biased; leader.consensus.read_barrier_with(Some(&mut preview)), async {
+        leader.toy.held.store(false, Ordering::Relaxed);
+    });
+    assert_eq!(position.ok(), *leader.consensus.applied().borrow());
+    assert_eq!(seen, [Some(1), None, Some(2)]);
 }
