@@ -22,6 +22,7 @@ use super::{
     auth::{announcements::Announcements, expiry_watch::ExpiryWatch, unnamed_callers::UnnamedCallers},
     backend::Backend,
     errors::{self, Problem, Reason},
+    keys::prepared_pages::PreparedPages,
     limits::{accounts::Accounts, shares::Pool},
     log::recent_proofs::RecentProofs,
     monitoring::call_metrics::CallMetrics,
@@ -97,6 +98,7 @@ pub(super) struct Inner {
     pub(super) stopping: watch::Sender<bool>,
     pub(super) call_metrics: CallMetrics,
     pub(super) recent_proofs: RecentProofs,
+    pub(super) prepared_pages: PreparedPages,
     /// Limits how fast log contents are read.
     pub(super) contents_throttle: Mutex<Throttle>,
     /// When the last question to the leader began that was asked before refusing a caller, monotonic.
@@ -156,6 +158,7 @@ impl Api {
             stopping: watch::Sender::new(false),
             call_metrics: CallMetrics::default(),
             recent_proofs: RecentProofs::default(),
+            prepared_pages: PreparedPages::default(),
             contents_throttle,
             caught_up: tokio::sync::Mutex::default(),
             is_caught_up: AtomicBool::new(false),

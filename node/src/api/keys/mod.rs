@@ -3,6 +3,7 @@
 mod history;
 pub(super) mod item;
 pub(super) mod page_token;
+pub(super) mod prepared_pages;
 mod read;
 mod scan;
 mod times;

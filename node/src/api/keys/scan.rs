@@ -18,6 +18,7 @@ use quorate_proto::{convert::ItemParts, v1};
 use super::{
     item::Reader,
     page_token::{ScanToken, unreadable},
+    prepared_pages::{Page, PageId},
 };
 use crate::{
     api::{
@@ -31,14 +32,6 @@ use crate::{
 
 /// A page ends after this many bytes of items.
 pub(crate) const PAGE_BYTES: usize = 2 << 20;
-
-/// A page before it becomes a response.
-struct Page {
-    items: Vec<v1::Item>,
-    covered: KeyRange,
-    next: Option<Vec<u8>>,
-    state_proof: Vec<u8>,
-}
 
 impl Api {
     pub(in crate::api) async fn answer_scan(
@@ -72,12 +65,22 @@ impl Api {
         let last = ledger.size().last_index();
         let at = continued_at.or(options.at).or(last);
         let at = at.ok_or_else(|| misplaced(LogIndex::default(), "a ledger has leaves"))?;
-        let reader = self.scan_reader(&ledger, question, at)?;
-        let (view, asked) = (Arc::clone(&ledger), question.clone());
-        let page = blocking(move || page(reader, &view, &asked, at)).await?;
+        let page = match self.0.prepared_pages.take(PageId::of(&ledger, question, at)).await {
+            Some(page) => page,
+            None => blocking(self.page_reader(&ledger, question.clone(), at)?).await?,
+        };
         // A page of an earlier state shows what had expired then.
         if last == Some(at) {
-            self.prove_expiry(&ledger, options, page.items.iter(), dated).await?;
+            let expiring = page.items.iter().filter(|item| item.expires_at != 0);
+            self.prove_expiry(&ledger, options, expiring, dated).await?;
+        }
+        // Many callers want only the first page.
+        if let Some(next) = page.next.as_ref().filter(|_| continued_at.is_some()) {
+            let following = ScanQuestion { range: rest(question, next)?, ..question.clone() };
+            if let Some(id) = PageId::of(&ledger, &following, at) {
+                let read = self.page_reader(&ledger, following, at)?;
+                self.0.prepared_pages.prepare(id, || read().ok());
+            }
         }
         let next = page.next.map(|next| ScanToken { at, next }.write(request));
         Ok(v1::ScanResponse {
@@ -91,23 +94,26 @@ impl Api {
         })
     }
 
-    fn scan_reader(
+    /// Returns the blocking work that reads a page.
+    fn page_reader(
         &self,
         ledger: &Arc<LedgerView>,
-        question: &ScanQuestion,
+        question: ScanQuestion,
         at: LogIndex,
-    ) -> Result<Reader, Problem> {
+    ) -> Result<impl FnOnce() -> Result<Page, Problem> + use<>, Problem> {
         let Options { prove, at: asked, .. } = question.options;
         let expired_by = match asked {
             None if !prove => self.expired_by(ledger, &question.options)?,
             _ => time_of(ledger, at)?,
         };
-        Ok(Reader {
+        let reader = Reader {
             prover: Prover::new(Arc::clone(ledger), prove.then(|| ledger.size())),
             at: Some(at),
             expired_by,
             contents: !question.keys_only,
-        })
+        };
+        let ledger = Arc::clone(ledger);
+        Ok(move || page(reader, &ledger, &question, at))
     }
 }
 

@@ -12,6 +12,7 @@ use super::{
     verify::{Parts, short},
     world::{World, delete, proven, put},
 };
+use crate::api::keys::prepared_pages::{LIFETIME, MAX_PAGES};
 
 fn question(keys: Keys, reverse: bool, limit: u32, at: Option<u64>) -> v1::ScanRequest {
     v1::ScanRequest {
@@ -233,4 +234,59 @@ async fn a_page_of_large_values_ends_early() {
     let page = ask(&world, &request).await;
     assert!((1..5).contains(&page.items.len()), "{}", page.items.len());
     assert_eq!(all_as_of(&world, request, async || {}).await.len(), 5);
+}
+
+/// Writes the keys `a` to `f`.
+async fn six_keys() -> World {
+    let world = World::new().await;
+    world.write(["a", "b", "c", "d", "e", "f"].map(|key| put(key, "value")).into()).await;
+    world
+}
+
+/// Reads two pages of two keys, and returns the request for the last page.
+async fn before_the_last_page(world: &World) -> v1::ScanRequest {
+    let mut request = question(Keys::Prefix("".into()), false, 2, None);
+    for _ in 0..2 {
+        request.page_token = ask(world, &request).await.next_page_token;
+    }
+    request
+}
+
+#[tokio::test]
+async fn a_prepared_page_is_used_once_and_only_for_the_same_request() {
+    let world = six_keys().await;
+    let pages = &world.api.0.prepared_pages;
+    ask(&world, &question(Keys::Prefix("".into()), false, 2, None)).await;
+    assert_eq!(pages.count(), 0, "a first page prepares nothing");
+
+    let request = before_the_last_page(&world).await;
+    ask(&world, &v1::ScanRequest { limit: 3, ..request.clone() }).await;
+    let unproven = ask(&world, &v1::ScanRequest { options: None, ..request.clone() }).await;
+    assert!(unproven.state_proof.is_empty());
+    assert_eq!(pages.count(), 1);
+
+    let prepared = ask(&world, &request).await;
+    assert_eq!(pages.count(), 0);
+    assert_eq!(prepared, ask(&world, &request).await);
+}
+
+#[tokio::test]
+async fn a_value_that_is_erased_after_its_page_was_prepared_is_not_served() {
+    let world = six_keys().await;
+    let request = before_the_last_page(&world).await;
+    world.erase("e", 1).await;
+    let page = ask(&world, &request).await;
+    assert_eq!((page.items[0].state(), &page.items[0].content), (v1::KeyState::Erased, &None));
+    assert_eq!(world.api.0.prepared_pages.count(), 1, "the prepared page was not taken");
+}
+
+#[tokio::test(start_paused = true)]
+async fn abandoned_scans_hold_few_pages_for_a_short_time() {
+    let world = six_keys().await;
+    for _ in 0..=MAX_PAGES {
+        before_the_last_page(&world).await;
+    }
+    assert_eq!(world.api.0.prepared_pages.count(), MAX_PAGES);
+    tokio::time::sleep(2 * LIFETIME).await;
+    assert_eq!(world.api.0.prepared_pages.count(), 0);
 }
