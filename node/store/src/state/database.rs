@@ -30,7 +30,7 @@ pub(crate) struct Database {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Caching {
     Always,
-    /// One read in [`SAMPLE`] does. This suits bulk reads: inserting and evicting blocks that are used once takes a fifth of their time,
+    /// One read in [`SAMPLE`] does. This suits bulk reads: inserting and evicting blocks that are used once takes time,
     /// and displaces those of other readers. Blocks that are used often, such as those of an index, are still cached soon.
     Sampled,
 }
