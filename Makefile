@@ -39,6 +39,7 @@ help-all:
 	@echo '  make screenshots     Regenerate the screenshots of the console'
 	@echo '  make monitoring      Regenerate deploy/monitoring after a change to the metrics or to tools/monitoring'
 	@echo 'Packaging (docs/install.md):'
+	@echo '  make build-pgo       Build the binary with profile-guided optimisation, as the next two targets do'
 	@echo '  make package         Build a Debian package; package-test runs a cluster from it (needs root)'
 	@echo '  make archive         Build a tarball for Linux with glibc 2.28 or later; archive-test runs it on Debian 11 (needs root)'
 	@echo '  make wheel           Build the client-only binary for pip and pipx; wheel-test runs it against a cluster'
@@ -155,17 +156,23 @@ screenshots: build-console
 
 # Packaging
 
-.PHONY: package portable archive wheel gate-packages
+.PHONY: build-pgo package portable archive wheel gate-packages
+HOST = $(shell rustc --print host-tuple)
+PGO_BINARY = $(CARGO_TARGET_DIR)/$(HOST)/release/quorate
 PORTABLE := $(CARGO_TARGET_DIR)/portable/bin/quorate
 
-package: build
-	rm -f $(CARGO_TARGET_DIR)/package/{*.deb*,SHA256SUMS*}
-	tools/package $(QUORATE) $(CARGO_TARGET_DIR)/package
+build-pgo: page
+	tools/with-pgo $(PGO_BINARY) cargo build --locked --release --target $(HOST)
 
-# Builds the last commit with the command that docs/install.md gives to users without a clone.
+package: build-pgo
+	rm -f $(CARGO_TARGET_DIR)/package/{*.deb*,SHA256SUMS*}
+	tools/package $(PGO_BINARY) $(CARGO_TARGET_DIR)/package
+
+# Builds the last commit with the command that docs/install.md gives to users without a clone, and adds the profile.
 portable: page
 	@git diff --quiet HEAD || { echo 'the tarball is built from the last commit: commit or stash your changes' >&2; exit 1; }
-	QUORATE_PAGE=$(CURDIR)/client/web/embedded tools/portable cargo install --locked --git file://$(CURDIR) --rev $$(git rev-parse HEAD) \
+	QUORATE_PAGE=$(CURDIR)/client/web/embedded tools/with-pgo $(PORTABLE) \
+		tools/portable cargo install --locked --force --target $(HOST) --git file://$(CURDIR) --rev $$(git rev-parse HEAD) \
 		--config .cargo/config.toml --root $(CARGO_TARGET_DIR)/portable quorate-cli
 
 archive: portable
