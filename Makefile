@@ -396,8 +396,8 @@ fuzz: setup
 wheel-test: build
 	tools/deploy-test $(QUORATE) wheel
 
-package-test: build
-	tools/deploy-test $(QUORATE) package debian
+package-test: build-pgo
+	tools/deploy-test $(PGO_BINARY) package debian
 
 archive-test: portable
 	tools/deploy-test $(PORTABLE) archive
