@@ -85,6 +85,27 @@ fn an_object_is_reused_until_a_flag_or_a_header_changes() {
     assert_ne!(unit("debug.o", &[]), b"cached");
 }
 
+/// As Zig does, which `tools/portable` uses.
+#[test]
+fn a_compiler_may_fail_after_printing_its_version() {
+    let package = tempfile::tempdir().unwrap();
+    let package = package.path();
+    fs::create_dir(package.join("rocksdb")).unwrap();
+    fs::write(package.join("rocksdb_lib_sources.txt"), "first.cc\n").unwrap();
+    fs::write(package.join("rocksdb/first.cc"), "int value = 1;\n").unwrap();
+    fs::write(package.join("compiler"), "c++ \"$@\" && [ \"$1\" != -v ]\n").unwrap();
+    let status = Command::new(root().join("tools/rocksdb-cxx"))
+        .env_remove("RUSTC_WRAPPER")
+        .env("QUORATE_BUILD_CACHE", package.join("cache"))
+        .env("CXX", "sh compiler")
+        .current_dir(package)
+        .args(["-o", "first.o", "-c", "rocksdb/first.cc"])
+        .status()
+        .unwrap();
+    assert!(status.success());
+    assert_eq!(fs::read_dir(package.join("cache")).unwrap().count(), 1);
+}
+
 /// Runs `tools/dev-cargo` on a system that has this version of RocksDB. Returns the library directory that cargo was given.
 fn library_for(installed: &str, arguments: &[&str]) -> Option<String> {
     let directory = tempfile::tempdir().unwrap();
