@@ -10,7 +10,12 @@ const FILES: usize = 50;
 
 /// Calls the launcher as librocksdb-sys does: in the directory of the package, for one file. Returns the object.
 fn compile(package: &Path, source: &str, object: &str, flags: &[&str]) -> Vec<u8> {
+    compile_with(&[], package, source, object, flags)
+}
+
+fn compile_with(env: &[(&str, &str)], package: &Path, source: &str, object: &str, flags: &[&str]) -> Vec<u8> {
     let output = Command::new(root().join("tools/rocksdb-cxx"))
+        .envs(env.iter().copied())
         .env_remove("RUSTC_WRAPPER")
         .env("QUORATE_BUILD_CACHE", package.join("cache"))
         .current_dir(package)
@@ -94,15 +99,7 @@ fn a_compiler_may_fail_after_printing_its_version() {
     fs::write(package.join("rocksdb_lib_sources.txt"), "first.cc\n").unwrap();
     fs::write(package.join("rocksdb/first.cc"), "int value = 1;\n").unwrap();
     fs::write(package.join("compiler"), "c++ \"$@\" && [ \"$1\" != -v ]\n").unwrap();
-    let status = Command::new(root().join("tools/rocksdb-cxx"))
-        .env_remove("RUSTC_WRAPPER")
-        .env("QUORATE_BUILD_CACHE", package.join("cache"))
-        .env("CXX", "sh compiler")
-        .current_dir(package)
-        .args(["-o", "first.o", "-c", "rocksdb/first.cc"])
-        .status()
-        .unwrap();
-    assert!(status.success());
+    compile_with(&[("CXX", "sh compiler")], package, "rocksdb/first.cc", "first.o", &[]);
     assert_eq!(fs::read_dir(package.join("cache")).unwrap().count(), 1);
 }
 
