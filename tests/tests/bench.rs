@@ -156,7 +156,7 @@ fn commands(page: &str) -> Vec<Vec<String>> {
 
 #[test]
 fn the_commands_of_the_manual_run() {
-    let commands = commands("docs/benchmarking.md");
+    let commands = commands("docs/performance.md");
     assert!(commands.len() >= 8, "{commands:?}");
     let cluster = Cluster::start(3);
     let shell = Shell::of(&cluster);

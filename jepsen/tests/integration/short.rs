@@ -1,4 +1,4 @@
-//! A short run on the loopback address, as docs/fault-testing.md shows it: clients make calls, nodes fail and recover, and
+//! A short run on the loopback address, as docs/reliability.md shows it: clients make calls, nodes fail and recover, and
 //! every response is checked.
 
 use std::process::Command;
