@@ -21,6 +21,7 @@ mod limits;
 mod node;
 mod quota;
 mod snapshot;
+mod spelling;
 mod validation;
 mod witness;
 
@@ -34,5 +35,6 @@ pub use node::{
 pub use quorate_net::tls::CertificateFiles as Tls;
 pub use quota::{Quota, Quotas, SharedQuotas};
 pub use snapshot::Snapshot;
+pub use spelling::nearest;
 pub use validation::ValidationError;
 pub use witness::{WitnessError, WitnessSettings};

@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{console::Console, limits::Limits, quota::SharedQuotas, snapshot::Snapshot};
 use crate::ValidationError;
+use crate::spelling::nearest;
 use crate::witness::{self, WitnessSettings};
 
 /// The smallest reserve, bytes: what is in flight when the guard closes must still fit.
@@ -378,27 +379,6 @@ fn explain(error: figment::Error) -> String {
         }
     }
     text
-}
-
-/// The most similar known name, if it differs from `name` by at most two edits.
-fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
-    known.iter().map(|k| (edits(name, k), *k)).min().filter(|(distance, _)| *distance <= 2).map(|(_, k)| k)
-}
-
-/// Levenshtein distance, in characters.
-fn edits(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, y) in b.iter().enumerate() {
-            let above = row[j + 1];
-            row[j + 1] = (diagonal + usize::from(x != *y)).min(above + 1).min(row[j] + 1);
-            diagonal = above;
-        }
-    }
-    row[b.len()]
 }
 
 #[cfg(test)]
