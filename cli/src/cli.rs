@@ -8,7 +8,7 @@ use quorate_context::variables::Variable;
 
 use crate::args::{Global, without_empty_variables};
 use crate::commands::{
-    access, advisory, append, attest, audit, authenticate, backup, bench, certificates, checkpoint,
+    access, advisory, append, apply, attest, audit, authenticate, backup, bench, certificates, checkpoint,
     completions, console, context, delete, doctor, erase, events, evidence, explain, export, gate, gateway,
     get, hardening, health, history, impact, import, init, inspect, ledger, list, login, manual, member,
     metrics, mirror, notarize, notary, plan, policy, put, retract, scan, signer, sigstore, sql, status,
@@ -116,6 +116,7 @@ enum Command {
     Plan(plan::Args),
     Bench(bench::Args),
 
+    Apply(apply::Args),
     Access(access::Args),
     Hardening(hardening::Args),
     Login(login::Args),
@@ -202,6 +203,7 @@ impl Cli {
             Command::Downgrade(args) => downgrade::run(global, args),
             Command::Plan(args) => plan::run(global, args),
             Command::Bench(args) => bench::run(global, args),
+            Command::Apply(args) => apply::run(global, args),
             Command::Access(args) => access::run(global, args),
             Command::Hardening(args) => hardening::run(global, args),
             Command::Login(args) => login::run(global, args),

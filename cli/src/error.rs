@@ -8,6 +8,7 @@
 //! | 3 | no node answered in time; the message says whether the outcome is unknown |
 //! | 4 | not found, or an artifact that is not trusted |
 //! | 5 | the ledger is frozen and accepts no writes, or was dropped |
+//! | 6 | `apply --dry-run`: the cluster differs from the file |
 //! | 10 | verification failed: an answer, a receipt or a backup is not what it claims to be |
 //! | 20, 21, 22 | in the place of 4, with `authenticate --detailed-exit-codes`: untrusted, unknown, unsupported |
 //!
@@ -29,6 +30,7 @@ use crate::clock_skew;
 use crate::output::text;
 
 mod access;
+mod apply;
 mod events;
 mod hardening;
 mod mirror;
@@ -47,6 +49,7 @@ pub(crate) enum Exit {
     Unavailable,
     NotFound,
     Frozen,
+    Drift,
     Unverified,
     Untrusted,
     Unknown,
@@ -63,6 +66,7 @@ impl Exit {
             Self::Unavailable => 3,
             Self::NotFound => 4,
             Self::Frozen => 5,
+            Self::Drift => 6,
             Self::Unverified => 10,
             Self::Untrusted => 20,
             Self::Unknown => 21,
@@ -73,7 +77,7 @@ impl Exit {
     /// The reason of an error of which no more is known than its code.
     pub(crate) const fn reason(self) -> &'static str {
         match self {
-            Self::Done | Self::Error => "failed",
+            Self::Done | Self::Error | Self::Drift => "failed",
             Self::Usage => "usage",
             Self::Unavailable => "unavailable",
             Self::NotFound | Self::Untrusted | Self::Unknown | Self::Unsupported => "not_found",

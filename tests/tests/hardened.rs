@@ -7,4 +7,4 @@ mod followers;
 mod keys;
 mod members;
 mod seals;
-mod support;
+pub(crate) mod support;

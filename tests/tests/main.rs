@@ -48,6 +48,7 @@ mod warm_start;
 
 // What operators do.
 mod access;
+mod apply;
 mod artifacts;
 mod backup;
 mod bad_input;

@@ -5,6 +5,7 @@
 //! | Module | Task |
 //! |---|---|
 //! | [`access`] | grant and revoke roles, register keys and identity providers, enable access control |
+//! | [`apply`] | make a cluster match a file that declares its ledgers, roles, issuers and signers |
 //! | [`backup`] | back up a cluster, or archive a frozen ledger |
 //! | [`capacity`] | estimate the disk, memory and network that a workload needs |
 //! | [`hardening`] | harden a cluster, and maintain its administrator keys |
@@ -17,6 +18,7 @@
 #![deny(missing_docs)]
 
 pub mod access;
+pub mod apply;
 pub mod backup;
 pub mod capacity;
 pub mod hardening;

@@ -4,11 +4,12 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 use quorate_admin::access::grants_of;
+use quorate_client::Access;
 use quorate_core::access::ANONYMOUS;
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
-use crate::session::online;
+use crate::session::{Session, online};
 
 mod builders;
 mod changes;
@@ -144,6 +145,15 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         }
         session.output.result("access", &Document::of(&access), table)
     })
+}
+
+/// Warns about the roles of a principal that do more, or less, than their author may expect.
+pub(crate) async fn warn_about_roles(session: &Session, access: &Access, name: &str) {
+    unlisted::warn(session, name).await;
+    builders::warn_of_unrestricted_builders(session, access, name);
+    if name == ANONYMOUS {
+        grants::warn_of_public(session, grants_of(access, name));
+    }
 }
 
 /// Someone who types `--ledger` expects it to limit the command.

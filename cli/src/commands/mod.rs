@@ -10,6 +10,7 @@
 pub(crate) mod access;
 pub(crate) mod advisory;
 pub(crate) mod append;
+pub(crate) mod apply;
 pub(crate) mod attest;
 pub(crate) mod audit;
 pub(crate) mod authenticate;

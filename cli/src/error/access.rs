@@ -10,7 +10,9 @@ impl From<AccessError> for CliError {
         let message = error.to_string();
         let (exit, next) = match error {
             AccessError::Client(error) => return error.into(),
-            AccessError::NotApplied | AccessError::Record { .. } => return Self::other(message),
+            AccessError::NotApplied | AccessError::UnreadableRecord(_) | AccessError::Record { .. } => {
+                return Self::other(message);
+            }
             AccessError::NodesTooOld => return nodes_too_old(message),
             AccessError::MissingIssuerUrl(name) => {
                 return Self::usage(

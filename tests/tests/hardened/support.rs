@@ -11,7 +11,7 @@ use crate::credentials::support::{machine, ok, operator};
 
 pub(super) const NOT_LISTED: &str = "is not an administrator key";
 
-pub(super) fn hardened(nodes: u64) -> Cluster {
+pub(crate) fn hardened(nodes: u64) -> Cluster {
     let mut cluster = Cluster::made_by(nodes, |out| {
         let mut init = Command::new(binary());
         init.args(["init", "--hardened", "--name", "test.example/hardened", "--out"]).arg(out);
@@ -22,7 +22,7 @@ pub(super) fn hardened(nodes: u64) -> Cluster {
 }
 
 /// Adds a principal, and returns a machine with its API key, and the ID of that key.
-pub(super) fn principal(cluster: &Cluster, name: &str, options: &str) -> (Shell, String) {
+pub(crate) fn principal(cluster: &Cluster, name: &str, options: &str) -> (Shell, String) {
     let key = ok(&operator(cluster), &format!("access add {name} {options} -o json")).document();
     let shell = machine(cluster, name).with("QUORATE_API_KEY", key["api_key"].as_str().unwrap());
     (shell, key["key_id"].as_str().unwrap().to_owned())

@@ -21,7 +21,7 @@ pub(super) fn all_keys(access: &Access) -> impl Iterator<Item = &Credential> {
 }
 
 /// Revokes the selected keys. A login is listed once for each of its principals, but has one key.
-pub(super) fn without_keys(now: &Access, is_gone: impl Fn(&Credential) -> bool) -> AccessChange {
+pub(crate) fn without_keys(now: &Access, is_gone: impl Fn(&Credential) -> bool) -> AccessChange {
     let gone: BTreeMap<_, _> =
         all_keys(now).filter(|key| !key.revoked && is_gone(key)).map(|key| (&key.id, key)).collect();
     let credentials = gone.into_values().map(|key| Credential { revoked: true, ..key.clone() }).collect();

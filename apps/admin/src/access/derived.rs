@@ -24,7 +24,7 @@ pub(super) fn touches(trail: &str, pattern: &str) -> bool {
 }
 
 /// The grants that must accompany `grant`, apart from those that it includes.
-pub(super) fn derived(trail: &str, grant: &Grant) -> Vec<Grant> {
+pub(crate) fn derived(trail: &str, grant: &Grant) -> Vec<Grant> {
     let mut grants = on_control(trail, grant);
     if grant.ledger == trail {
         grants.insert(0, Grant { ledger: names::later_ledgers(trail), ..grant.clone() });
@@ -56,7 +56,8 @@ fn on_control(trail: &str, grant: &Grant) -> Vec<Grant> {
     grants
 }
 
-fn includes(grant: &Grant, other: &Grant) -> bool {
+/// Whether a grant makes another one unnecessary.
+pub(crate) fn includes(grant: &Grant, other: &Grant) -> bool {
     let reads = [Role::Notary, Role::Builder].iter().any(|role| role.name() == grant.role);
     (grant.role == other.role || (reads && other.role == Role::Reader.name()))
         && covers(&grant.ledger, &other.ledger)
@@ -79,7 +80,7 @@ pub(crate) fn missing(trail: &str, is_rotated: bool, grants: &[Grant]) -> Vec<Gr
 }
 
 /// The grants that remain without the revoked ones, and without those on control ledgers that only they needed.
-pub(super) fn remaining(grants: &[Grant], is_revoked: impl Fn(&Grant) -> bool) -> Vec<Grant> {
+pub(crate) fn remaining(grants: &[Grant], is_revoked: impl Fn(&Grant) -> bool) -> Vec<Grant> {
     let (revoked, kept): (Vec<&Grant>, Vec<&Grant>) = grants.iter().partition(|grant| is_revoked(grant));
     let follows = |grant: &Grant, sources: &[&Grant]| {
         names::of_control(&grant.ledger)

@@ -40,6 +40,8 @@ pub enum AccessError {
     KeySet(#[from] quorate_core::login::KeySetError),
     #[error("the record {key} of the audit trail cannot be read: {source}")]
     Record { key: String, source: serde_json::Error },
+    #[error("a revision of the system record {0} cannot be read")]
+    UnreadableRecord(String),
     #[error("there is no identity provider {0}")]
     UnknownIssuer(String),
     #[error("{0} is a new identity provider and needs a URL")]

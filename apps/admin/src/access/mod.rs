@@ -7,19 +7,22 @@
 mod builders;
 mod certificate;
 mod credentials;
-mod derived;
+pub(crate) mod derived;
 mod error;
 mod grants;
 mod issuers;
 mod keys;
+mod listing;
 mod mode;
 mod retry;
+mod rules;
 pub mod trail;
 mod trails;
 
 pub use builders::overriding_grant;
 pub use certificate::{CertificateError, ClientKey, ca_certificates, subject_of};
 pub use credentials::credential;
+pub(crate) use credentials::without_keys;
 pub(crate) use derived::{covers, missing as missing_grants};
 pub use error::AccessError;
 pub use grants::{
@@ -28,6 +31,9 @@ pub use grants::{
 };
 pub use issuers::{IssuerChange, KeySource, change_issuer, enable_issuer, remove_issuer_rules};
 pub use keys::{KeyState, add_key, must_sign, next_key_signs};
+pub(crate) use listing::{all_issuers, listing, proven_access};
 pub use mode::{Lockout, set_closed};
 pub use retry::change;
+pub(crate) use retry::{is_retryable, refuse_unsupported};
+pub use rules::is_wider_rule;
 pub(crate) use trails::{is_unwritten, owns_control, trails_under};

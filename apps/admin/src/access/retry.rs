@@ -19,21 +19,29 @@ pub async fn change(
         if wanted == AccessChange::default() {
             return Ok(now);
         }
-        // An older leader would ignore the new fields, and apply the rest.
-        let is_new = |issuer: &Issuer| {
-            !issuer.client_id.is_empty() || !issuer.certificates.is_empty() || issuer.disabled
-        };
-        if !now.supports_sso && (!wanted.revoked_keys.is_empty() || wanted.issuers.iter().any(is_new)) {
-            return Err(AccessError::NodesTooOld);
-        }
-        // Without an answer it was perhaps done: that shows when it is decided again.
-        if let Err(error) = client.change_access(wanted).await {
-            match &error {
-                Error::Rejected(why) if why.reason == "access_changed" => failed = Some(error),
-                Error::Unavailable { outcome: Outcome::Unknown, .. } => failed = Some(error),
-                _ => return Err(error.into()),
-            }
+        refuse_unsupported(&now, &wanted)?;
+        match client.change_access(wanted).await {
+            Err(error) if is_retryable(&error) => failed = Some(error),
+            written => drop(written?),
         }
     }
     Err(failed.map_or(AccessError::NotApplied, AccessError::from))
+}
+
+/// An older leader would ignore the new fields, and apply the rest.
+pub(crate) fn refuse_unsupported(now: &Access, wanted: &AccessChange) -> Result<(), AccessError> {
+    let is_new =
+        |issuer: &Issuer| !issuer.client_id.is_empty() || !issuer.certificates.is_empty() || issuer.disabled;
+    if !now.supports_sso && (!wanted.revoked_keys.is_empty() || wanted.issuers.iter().any(is_new)) {
+        return Err(AccessError::NodesTooOld);
+    }
+    Ok(())
+}
+
+/// Whether another administrator came first, or the change may have been made. Either shows when it is decided again.
+pub(crate) fn is_retryable(error: &Error) -> bool {
+    match error {
+        Error::Rejected(why) => why.reason == "access_changed",
+        error => matches!(error, Error::Unavailable { outcome: Outcome::Unknown, .. }),
+    }
 }

@@ -1,7 +1,6 @@
 //! The revocations and other restrictions that `_system` has lost.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 
 use quorate_client::{Access, AccessChange, Client, Hash, Issuer, Principal};
 use quorate_core::access::{ACCESS_KEY, AccessRecord, PRINCIPAL_PREFIX};
@@ -10,12 +9,11 @@ use quorate_core::frozen::{FROZEN_PREFIX, FreezeRecord};
 use quorate_core::hardening::{HardeningError, RecordWrite, SystemRecords};
 use quorate_core::login::ISSUER_PREFIX;
 use quorate_core::name::ClusterOrigin;
-use quorate_proto::convert::list_access;
 use quorate_trail::names;
 
 use super::error::ReconcileError;
 use super::source::SourceLedger;
-use crate::access::change;
+use crate::access::{all_issuers, change, listing};
 
 /// One transaction revokes at most this many keys.
 const KEYS_PER_CHANGE: usize = 1_000;
@@ -182,15 +180,6 @@ impl LostAccess {
 
 fn is_rotation(ledger: &[u8], freeze: &FreezeRecord) -> bool {
     str::from_utf8(ledger).is_ok_and(|ledger| names::successor(ledger, &freeze.reason).is_some())
-}
-
-fn listing(records: &SystemRecords) -> Access {
-    let Ok(access) = list_access::<Infallible>(records.view(), false, std::iter::empty(), |_| Ok(None));
-    access
-}
-
-fn all_issuers(access: &Access) -> impl Iterator<Item = &Issuer> {
-    access.issuers.iter().chain(&access.disabled_issuers)
 }
 
 fn revoked_keys(access: &Access) -> BTreeSet<Hash> {

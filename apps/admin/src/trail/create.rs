@@ -1,6 +1,6 @@
 //! Makes a new or existing ledger the start of a trail.
 
-use quorate_client::{AccessChange, Client, Error, Grant, Principal};
+use quorate_client::{AccessChange, Client, Error, Grant, LedgerInfo, Principal};
 use quorate_trail::{Trail, names};
 
 use super::checks::{find, missing_signature_requirements, refuse_frozen, refuse_notary_records};
@@ -25,34 +25,59 @@ pub async fn create(client: &Client, name: &str) -> Result<Created, TrailError> 
     names::check(name)?;
     // Writers can create ledgers too, and would otherwise be refused only after that.
     client.list_access().await?;
+    // The restriction comes before the grants, so that an interruption leaves nothing more open than the first ledger.
+    let (trail, created) = create_ledgers(client, name).await?;
+    Ok(Created { grants: extend_grants(&trail).await?, ..created })
+}
+
+/// The part of [`create`] that changes no roles.
+pub(crate) async fn create_ledgers(client: &Client, name: &str) -> Result<(Trail, Created), TrailError> {
     let ledgers = client.list_ledgers().await?;
     let trail = Trail::open(&client.ledger(name)).await?;
-    let control = names::control(name);
-    if find(&ledgers, name).is_some() && !trail.is_rotated() {
-        refuse_frozen(trail.current()).await?;
-        refuse_notary_records(trail.current()).await?;
-    }
-    if find(&ledgers, &control).is_some() && !owns_control(&trail).await? {
-        return Err(TrailError::ControlTaken(control));
-    }
-
+    refuse_unsuitable(&trail, &ledgers).await?;
     let mut created = Created::default();
-    for ledger in [name, &control] {
+    for ledger in [name, &names::control(name)] {
         if find(&ledgers, ledger).is_none() && create_ledger(client, ledger).await? {
             created.ledgers.push(ledger.to_owned());
         }
     }
-    // The restriction comes before the grants, so that an interruption leaves nothing more open than the first ledger.
     created.signed_ledgers = missing_signature_requirements(&trail).await?;
     for pattern in &created.signed_ledgers {
         require_signatures(client, pattern, true).await?;
     }
-    created.grants = extend_grants(&trail).await?;
-    Ok(created)
+    Ok((trail, created))
+}
+
+/// Returns the trail, and whether [`create_ledgers`] has nothing to do. Otherwise, it fails if that function would.
+pub(crate) async fn inspect(
+    client: &Client,
+    name: &str,
+    ledgers: &[LedgerInfo],
+) -> Result<(Trail, bool), TrailError> {
+    let trail = Trail::open(&client.ledger(name)).await?;
+    let exists = find(ledgers, name).and(find(ledgers, &names::control(name))).is_some();
+    let is_complete =
+        exists && owns_control(&trail).await? && missing_signature_requirements(&trail).await?.is_empty();
+    if !is_complete {
+        refuse_unsuitable(&trail, ledgers).await?;
+    }
+    Ok((trail, is_complete))
+}
+
+async fn refuse_unsuitable(trail: &Trail, ledgers: &[LedgerInfo]) -> Result<(), TrailError> {
+    let control = names::control(trail.name());
+    if find(ledgers, trail.name()).is_some() && !trail.is_rotated() {
+        refuse_frozen(trail.current()).await?;
+        refuse_notary_records(trail.current()).await?;
+    }
+    if find(ledgers, &control).is_some() && !owns_control(trail).await? {
+        return Err(TrailError::ControlTaken(control));
+    }
+    Ok(())
 }
 
 /// Returns `false` if the ledger exists already.
-pub(super) async fn create_ledger(client: &Client, name: &str) -> Result<bool, Error> {
+pub(crate) async fn create_ledger(client: &Client, name: &str) -> Result<bool, Error> {
     match client.create_ledger(name).await {
         Ok(_) => Ok(true),
         Err(Error::Rejected(why)) if why.reason == "ledger_exists" => Ok(false),

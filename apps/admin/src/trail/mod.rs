@@ -10,6 +10,7 @@ mod verify;
 
 pub use checks::open;
 pub use create::{Created, create};
+pub(crate) use create::{create_ledger, create_ledgers, inspect};
 pub use error::TrailError;
 pub use maintain::{Archiving, Maintained, Schedule, Step, maintain};
 pub use rotate::{NotaryRecords, Repaired, Rotated, repair, rotate};

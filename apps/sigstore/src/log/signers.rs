@@ -76,6 +76,34 @@ impl SignerRegistry {
             }
         }
     }
+
+    /// Replaces the signers if they are still `from`, and returns whether they were.
+    pub async fn replace_signers(&self, from: &Signers, to: &Signers) -> Result<bool, Error> {
+        let StoredSigners { signers, revision } = StoredSigners::read(&self.ledger).await?;
+        if signers != *from {
+            return Ok(false);
+        }
+        match self.ledger.commit(with_signers(Transaction::new(), to, revision)).await {
+            Ok(_) => Ok(true),
+            Err(error) if is_conflict(&error) => Ok(false),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Every list of signers that was ever in force, newest first. An erased one is an error, because it could hide a removal.
+    pub async fn revisions(&self) -> Result<Vec<Signers>, Error> {
+        let mut history =
+            self.ledger.history(layout::SIGNERS).options(ReadOptions::new().linearizable()).stream();
+        let mut revisions = Vec::new();
+        while let Some(write) = history.try_next().await? {
+            if write.erased_at.is_some() {
+                return Err(damaged());
+            }
+            let value = write.value.filter(|value| !value.is_amendment());
+            revisions.extend(value.and_then(|value| decode_signers(&value.value).ok()));
+        }
+        Ok(revisions)
+    }
 }
 
 /// Whether the key of the signers was ever written.

@@ -2,6 +2,7 @@
 
 pub(crate) mod certificate;
 pub(crate) mod credential;
+pub(crate) mod definition;
 pub(crate) mod outside;
 pub(crate) mod pattern;
 pub(crate) mod registry;

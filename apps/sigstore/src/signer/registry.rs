@@ -13,7 +13,8 @@ use quorate_time::rfc3339;
 use serde::{Deserialize, Serialize};
 
 use super::credential::{Credential, SignerId};
-use super::roots::{RootSummary, Roots};
+use super::definition::RuleDefinition;
+use super::roots::{self, RootSummary, Roots};
 use super::rule::{Matching, RootId, Rule};
 use crate::error::Error;
 use crate::trust::root::TrustedRoot;
@@ -75,7 +76,37 @@ impl Signers {
 
     /// Stores the documents of a trusted root for a rule that is about to be added, unless the same ones are stored already.
     pub fn add_root(&mut self, documents: &[TrustedRoot]) -> Result<RootId, Error> {
-        self.roots.add(documents)
+        Ok(self.roots.add(roots::documents(documents)?))
+    }
+
+    /// Builds a rule that is about to be added, and stores its trusted root like [`Self::add_root`].
+    pub fn rule_for(&mut self, definition: &RuleDefinition) -> Rule {
+        match &definition.root {
+            Some(documents) => definition.rule.with_root(self.roots.add(documents.clone())),
+            None => definition.rule.clone(),
+        }
+    }
+
+    /// The definition of every rule, with the name of its signer.
+    pub fn definitions(&self) -> Vec<(String, RuleDefinition)> {
+        self.registrations().map(|(name, rule)| (name.to_owned(), self.roots.define(rule))).collect()
+    }
+
+    /// Adds a rule to a signer, whether or not it is registered. No untrust is lifted.
+    pub fn register(&mut self, name: &str, definition: &RuleDefinition) -> Result<(), Error> {
+        let rule = self.rule_for(definition);
+        if self.rules_of(name).is_empty() { self.allow(name, &rule) } else { self.rotate(name, &rule) }
+    }
+
+    /// Removes one rule from a signer, if it has that rule.
+    pub fn unregister(&mut self, name: &str, definition: &RuleDefinition) {
+        self.rules.retain(|label, rule| name_in(label) != name || self.roots.define(rule) != *definition);
+        self.drop_unused_roots();
+    }
+
+    /// Whether the key of a rule, or the one identity that it names, is untrusted.
+    pub fn is_untrusted(&self, rule: &Rule) -> bool {
+        self.untrusted.contains_key(&rule.signer())
     }
 
     /// Replaces a trusted root for all rules that refer to it.

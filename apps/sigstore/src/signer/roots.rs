@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::rule::RootId;
+use super::definition::RuleDefinition;
+use super::rule::{RootId, Rule};
 use crate::error::Error;
 use crate::format::json;
 use crate::trust::root::TrustedRoot;
@@ -37,17 +38,20 @@ impl Roots {
         self.0.get(&id).map(drop).ok_or_else(|| Error::invalid("trusted root", problem()))
     }
 
-    pub(super) fn add(&mut self, roots: &[TrustedRoot]) -> Result<RootId, Error> {
-        let documents = documents(roots)?;
+    pub(super) fn define(&self, rule: &Rule) -> RuleDefinition {
+        RuleDefinition::new(rule, rule.root().map(|id| self.0.get(&id).cloned().unwrap_or_default()))
+    }
+
+    pub(super) fn add(&mut self, documents: Vec<Value>) -> RootId {
         if let Some((id, _)) = self.0.iter().find(|(_, stored)| **stored == documents) {
-            return Ok(*id);
+            return *id;
         }
         let mut id = RootId(1);
         while self.0.contains_key(&id) {
             id.0 += 1;
         }
         self.0.insert(id, documents);
-        Ok(id)
+        id
     }
 
     pub(super) fn replace(&mut self, id: RootId, roots: &[TrustedRoot]) -> Result<(), Error> {
@@ -97,7 +101,7 @@ impl Roots {
     }
 }
 
-fn documents(roots: &[TrustedRoot]) -> Result<Vec<Value>, Error> {
+pub(super) fn documents(roots: &[TrustedRoot]) -> Result<Vec<Value>, Error> {
     if roots.is_empty() {
         return Err(Error::invalid("trusted root", "expected at least one"));
     }

@@ -49,6 +49,20 @@ struct Identity {
     source_ref: Option<String>,
 }
 
+/// What a rule requires of a certificate, apart from its authority.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct IdentityPattern<'a> {
+    /// The pattern of the identity.
+    pub pattern: &'a str,
+    /// The OIDC issuer.
+    pub issuer: &'a str,
+    /// The pattern of the source repository.
+    pub source_repository: Option<&'a str>,
+    /// The pattern of the source ref.
+    pub source_ref: Option<&'a str>,
+}
+
 /// How the pattern of an identity is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Matching {
@@ -109,6 +123,17 @@ impl Rule {
         }
     }
 
+    /// The certificates that it admits, unless it is a rule for a key.
+    pub fn identity_pattern(&self) -> Option<IdentityPattern<'_>> {
+        let Kind::Identity(identity) = &self.0 else { return None };
+        Some(IdentityPattern {
+            pattern: &identity.pattern,
+            issuer: &identity.issuer,
+            source_repository: identity.source_repository.as_deref(),
+            source_ref: identity.source_ref.as_deref(),
+        })
+    }
+
     /// The certificates (DER) of its authorities. A rule for a key or with a trusted root has none.
     pub fn authorities(&self) -> Vec<&[u8]> {
         match &self.0 {
@@ -142,6 +167,51 @@ impl Rule {
         let lacks_repository = own.source_repository.is_none() && other.source_repository.is_some();
         let lacks_ref = own.source_ref.is_none() && other.source_ref.is_some();
         own.issuer == other.issuer && overlaps && (lacks_repository || lacks_ref)
+    }
+
+    /// Whether it is about every signer that `narrow` is about, as far as their patterns show, and both are for the log or both are for
+    /// an outside signer. Their authorities and trusted roots may differ.
+    pub fn covers(&self, narrow: &Self) -> bool {
+        let source_covers = |wide: Option<&str>, narrow: Option<&str>| {
+            wide.is_none_or(|wide| matches_wildcard(wide, narrow.unwrap_or("*")))
+        };
+        let is_about_all = match (self.identity_pattern(), narrow.identity_pattern()) {
+            (Some(wide), Some(narrow)) => {
+                wide.issuer == narrow.issuer
+                    && matches_wildcard(wide.pattern, narrow.pattern)
+                    && source_covers(wide.source_repository, narrow.source_repository)
+                    && source_covers(wide.source_ref, narrow.source_ref)
+            }
+            _ => self.signer() == narrow.signer(),
+        };
+        is_about_all && self.root().is_some() == narrow.root().is_some()
+    }
+
+    /// The same rule with another number for its trusted root, if it has one.
+    pub(super) fn with_root(&self, id: RootId) -> Self {
+        let mut rule = self.clone();
+        match &mut rule.0 {
+            Kind::OutsideKey { root, .. } | Kind::Identity(Identity { root: Some(root), .. }) => *root = id,
+            Kind::Key(_) | Kind::Identity(_) => {}
+        }
+        rule
+    }
+
+    /// Describes the issuer and the source.
+    pub(super) fn conditions(&self) -> Vec<String> {
+        let Kind::Identity(rule) = &self.0 else { return Vec::new() };
+        let mut conditions = vec![format!("issuer {}", rule.issuer)];
+        conditions.extend(rule.source_repository.iter().map(|it| format!("source repository {it}")));
+        conditions.extend(rule.source_ref.iter().map(|it| format!("source ref {it}")));
+        conditions
+    }
+
+    pub(super) fn describe(&self, f: &mut fmt::Formatter<'_>, conditions: &[String]) -> fmt::Result {
+        match &self.0 {
+            Kind::Identity(rule) => write!(f, "identity:{}", rule.pattern)?,
+            Kind::Key(_) | Kind::OutsideKey { .. } => write!(f, "{}", self.signer())?,
+        }
+        if conditions.is_empty() { Ok(()) } else { write!(f, " ({})", conditions.join(", ")) }
     }
 
     /// The key, or the pattern read as one identity.
@@ -219,15 +289,8 @@ impl fmt::Display for RootId {
 
 impl fmt::Display for Rule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let rule = match &self.0 {
-            Kind::Key(_) => return self.signer().fmt(f),
-            Kind::OutsideKey { root, .. } => return write!(f, "{} (trusted root {root})", self.signer()),
-            Kind::Identity(rule) => rule,
-        };
-        let mut conditions = vec![format!("issuer {}", rule.issuer)];
-        conditions.extend(rule.source_repository.iter().map(|it| format!("source repository {it}")));
-        conditions.extend(rule.source_ref.iter().map(|it| format!("source ref {it}")));
-        conditions.extend(rule.root.iter().map(|it| format!("trusted root {it}")));
-        write!(f, "identity:{} ({})", rule.pattern, conditions.join(", "))
+        let mut conditions = self.conditions();
+        conditions.extend(self.root().map(|root| format!("trusted root {root}")));
+        self.describe(f, &conditions)
     }
 }

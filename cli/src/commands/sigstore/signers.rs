@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::path::PathBuf;
 
 use quorate_sigstore::{
-    Error, PublicKey, RootId, RootSummary, Rule, SignerRegistry, Signers, Standing, TrustedRoot,
+    Error, RootId, RootSummary, Rule, RuleDefinition, SignerRegistry, Signers, Standing, TrustedRoot,
     read_public_key,
 };
 use serde_json::json;
@@ -112,46 +112,29 @@ struct RuleArgs {
     source_ref: Option<String>,
 }
 
-/// The options of a rule, with the contents of their files.
-enum Draft<'a> {
-    Local(Rule),
-    OutsideKey(PublicKey, Vec<TrustedRoot>),
-    OutsideIdentity { pattern: &'a str, issuer: &'a str, root: Vec<TrustedRoot> },
-}
-
 impl RuleArgs {
-    fn read(&self) -> Result<Draft<'_>, CliError> {
+    fn read(&self) -> Result<RuleDefinition, CliError> {
         let root = self.trusted_root.as_ref().map(|path| read_file(path, |it| TrustedRoot::parse_all(&it)));
         let key = self.key.as_ref().map(|path| read_file(path, |file| read_public_key(&file)));
         let identity = self.identity.as_deref().zip(self.issuer.as_deref());
-        Ok(match (key.transpose()?, identity, root.transpose()?, &self.ca) {
-            (Some(key), _, None, _) => Draft::Local(Rule::key(&key)),
-            (Some(key), _, Some(root), _) => Draft::OutsideKey(key, root),
-            (_, Some((pattern, issuer)), Some(root), _) => Draft::OutsideIdentity { pattern, issuer, root },
+        let definition = match (key.transpose()?, identity, root.transpose()?, &self.ca) {
+            (Some(key), _, root, _) => RuleDefinition::key(&key, root.as_deref())?,
+            (_, Some((pattern, issuer)), Some(root), _) => {
+                RuleDefinition::outside_identity(pattern, issuer, &root)?
+            }
             (_, Some((pattern, issuer)), _, Some(ca)) => {
-                Draft::Local(read_file(ca, |chain| Rule::identity(pattern, issuer, &chain))?)
+                read_file(ca, |chain| RuleDefinition::identity(pattern, issuer, &chain))?
             }
             _ => unreachable!("clap requires one of these forms"),
-        })
-    }
-
-    /// Builds the rule, and stores its trusted root in `signers`.
-    fn build(&self, draft: &Draft<'_>, signers: &mut Signers) -> Result<Rule, Error> {
-        let rule = match draft {
-            Draft::Local(rule) => rule.clone(),
-            Draft::OutsideKey(key, root) => Rule::outside_key(key, signers.add_root(root)?),
-            Draft::OutsideIdentity { pattern, issuer, root } => {
-                Rule::outside_identity(pattern, issuer, signers.add_root(root)?)?
-            }
         };
-        rule.with_source(self.source_repository.as_deref(), self.source_ref.as_deref())
+        Ok(definition.with_source(self.source_repository.as_deref(), self.source_ref.as_deref())?)
     }
 }
 
 pub(super) async fn allow(session: &Session, log: &LogArgs, args: &AllowArgs) -> Result<Exit, CliError> {
-    let draft = args.rule.read()?;
+    let definition = args.rule.read()?;
     let change = |signers: &mut Signers| {
-        let rule = args.rule.build(&draft, signers)?;
+        let rule = signers.rule_for(&definition);
         signers.allow(&args.name, &rule)
     };
     let registry = match log.registry(&session.client).await {
@@ -174,9 +157,9 @@ pub(super) async fn rotate(
     args: &RotateArgs,
     output: Output,
 ) -> Result<Exit, CliError> {
-    let draft = args.rule.read()?;
+    let definition = args.rule.read()?;
     let change = |signers: &mut Signers| {
-        let rule = args.rule.build(&draft, signers)?;
+        let rule = signers.rule_for(&definition);
         if args.replace { signers.replace(&args.name, &rule) } else { signers.rotate(&args.name, &rule) }
     };
     let exit = apply(registry, change, output).await?;

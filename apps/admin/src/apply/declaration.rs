@@ -1,0 +1,24 @@
+//! The declared state of a cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_client::{Grant, Issuer};
+use quorate_notary::RetrustPolicy;
+use quorate_sigstore::RuleDefinition;
+
+/// What a cluster should have. Everything is keyed by name.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Declaration {
+    /// The name of the only cluster that it may be applied to.
+    pub cluster: Option<String>,
+    /// The ledgers, each with its retrust policy unless that is left as it is.
+    pub ledgers: BTreeMap<String, Option<RetrustPolicy>>,
+    /// The trails.
+    pub trails: BTreeSet<String>,
+    /// The roles of each principal, without those that follow from a role on a trail.
+    pub principals: BTreeMap<String, Vec<Grant>>,
+    /// The issuers. An empty audience stands for the default.
+    pub issuers: BTreeMap<String, Issuer>,
+    /// For each ledger that holds Sigstore signers, their rules, each with the name of its signer.
+    pub signers: BTreeMap<String, Vec<(String, RuleDefinition)>>,
+}

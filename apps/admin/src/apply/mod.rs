@@ -1,0 +1,37 @@
+//! Makes a cluster match a declaration of its ledgers, trails, principals, issuers and Sigstore signers (`docs/operations/apply.md`).
+//!
+//! [`Reconciler`] compares the declaration with the cluster, writes the difference, and compares again until none is left. Every
+//! write is conditional on the state that it was planned for, so a run can be interrupted, repeated, or raced by another administrator.
+//!
+//! ```text
+//! format, parse   the file, and its validation with line numbers
+//! declaration     what the file means
+//! roles, issuers, signers   the difference for each kind of object; pure
+//! access          combines roles and issuers into one transaction, and keeps the caller an administrator; pure
+//! history         what was revoked earlier
+//! plan, run       reads the cluster and orders the steps; executes them
+//! export          prints a cluster as a file
+//! ```
+
+mod access;
+mod change;
+mod declaration;
+mod error;
+mod export;
+mod format;
+mod history;
+mod issuers;
+mod parse;
+mod plan;
+mod roles;
+mod run;
+mod signers;
+
+#[cfg(test)]
+mod tests;
+
+pub use change::{Action, Change, Kind};
+pub use declaration::Declaration;
+pub use error::{ApplyError, DeclarationError};
+pub use export::{Export, export};
+pub use plan::{Options, Plan, Reconciler, Undeclared};

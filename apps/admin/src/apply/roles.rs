@@ -1,0 +1,102 @@
+//! The difference between the declared roles of a principal and those that it has. Pure.
+
+use quorate_client::Grant;
+use quorate_core::access::{Right, Role};
+use quorate_core::display;
+use quorate_trail::names;
+
+use super::change::{Action, Change, Kind};
+use crate::access::derived::{covers, derived, includes, missing, remaining};
+
+pub(super) const RIGHTS: [Right; 8] = [
+    Right::Prove,
+    Right::Log,
+    Right::Read,
+    Right::Write,
+    Right::Replace,
+    Right::Erase,
+    Right::Operate,
+    Right::Administer,
+];
+
+/// The trails whose ledgers roles extend to.
+#[derive(Debug, Default)]
+pub(super) struct Trails {
+    /// Those that exist or are declared.
+    pub(super) all: Vec<String>,
+    /// The declared ones, each with whether it has been rotated.
+    pub(super) declared: Vec<(String, bool)>,
+}
+
+/// Returns the roles that the principal is to have, and appends the difference to `changes`.
+pub(super) fn reconcile(
+    name: &str,
+    declared: &[Grant],
+    current: &[Grant],
+    trails: &Trails,
+    prune: bool,
+    changes: &mut Vec<Change>,
+) -> Vec<Grant> {
+    let implied = implied(declared, &trails.all);
+    let is_wanted = |grant: &Grant| declared.contains(grant) || implied.contains(grant);
+    // A control ledger is read only on behalf of other roles, so a role there narrows nothing.
+    let narrowing =
+        declared.iter().chain(implied.iter().filter(|it| names::of_control(&it.ledger).is_none()));
+    let is_replaced = |grant: &Grant| narrowing.clone().any(|narrow| is_at_least(grant, narrow));
+    let kept = remaining(current, |grant| !is_wanted(grant) && (prune || is_replaced(grant)));
+    let mut roles: Vec<Grant> =
+        current.iter().filter(|it| is_wanted(it) || kept.contains(it)).cloned().collect();
+    for grant in declared {
+        if !roles.contains(grant) {
+            roles.push(grant.clone());
+        }
+    }
+    for grant in &implied {
+        if !roles.iter().any(|own| is_wanted(own) && includes(own, grant)) {
+            roles.push(grant.clone());
+        }
+    }
+    // As `trail create` does, so that undeclared roles survive the next rotation.
+    for (trail, is_rotated) in &trails.declared {
+        roles.extend(missing(trail, *is_rotated, &roles));
+    }
+    // A role that was dropped above and then needed again must not count as a change.
+    roles.sort_by_key(|grant| current.iter().position(|own| own == grant).unwrap_or(usize::MAX));
+
+    let change = |action, grant| Change::new(action, Kind::Principal, name, describe(grant));
+    changes.extend(current.iter().filter(|it| !roles.contains(it)).map(|it| change(Action::Remove, it)));
+    for grant in &roles {
+        if !current.contains(grant) {
+            changes.push(change(Action::Add, grant));
+        } else if !is_wanted(grant) {
+            changes.push(change(Action::Keep, grant));
+        }
+    }
+    roles
+}
+
+/// The grants that follow from these on the ledgers of trails.
+pub(super) fn implied(grants: &[Grant], trails: &[String]) -> Vec<Grant> {
+    trails.iter().flat_map(|trail| grants.iter().flat_map(move |grant| derived(trail, grant))).collect()
+}
+
+/// Whether `wide` allows everything that `narrow` does.
+pub(super) fn is_at_least(wide: &Grant, narrow: &Grant) -> bool {
+    let (Some(wide_role), Some(narrow_role)) = (Role::named(&wide.role), Role::named(&narrow.role)) else {
+        return false;
+    };
+    // A pattern never covers the cluster's own ledgers.
+    let covers_ledgers = wide.ledger == narrow.ledger
+        || (covers(&wide.ledger, &narrow.ledger) && !narrow.ledger.starts_with('_'));
+    RIGHTS.iter().all(|right| wide_role.allows(*right) || !narrow_role.allows(*right))
+        && (wide_role.is_of_cluster() || covers_ledgers)
+        && narrow.key_prefix.starts_with(&wide.key_prefix)
+}
+
+pub(super) fn describe(Grant { role, ledger, key_prefix }: &Grant) -> String {
+    match (ledger.is_empty(), key_prefix.is_empty()) {
+        (true, _) => format!("role {role}"),
+        (false, true) => format!("role {role} on {ledger}"),
+        (false, false) => format!("role {role} on {ledger}, for keys under {}", display::key(key_prefix)),
+    }
+}

@@ -1,0 +1,164 @@
+//! `quorate apply`: makes a cluster match a file.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use quorate_admin::access::can_authenticate;
+use quorate_admin::apply::{self, Action, Change, Declaration, Kind, Options, Plan, Reconciler, Undeclared};
+use quorate_client::files::read_text;
+use serde::Serialize;
+use serde_json::json;
+
+use super::access::{client_key_in, warn_about_roles};
+use crate::args::Global;
+use crate::error::{CliError, Exit};
+use crate::output::text;
+use crate::session::{Session, online};
+
+/// Set up ledgers, trails, roles, issuers and signers from one file
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Adds what the file declares, and replaces the roles and rules that it narrows. Other access is
+reported, and removed only with --prune. Ledgers are never removed. The command requires
+administrator access, and is safe to interrupt and repeat. docs/operations/apply.md describes the
+file.
+
+With --dry-run, the exit code is 6 if the cluster differs from the file, which includes undeclared
+access and disabled access control. Keys and untrusts are not part of the file.
+
+Examples:
+  quorate apply --export > deployment.toml
+  quorate apply deployment.toml --dry-run
+  quorate apply deployment.toml --prune")]
+pub(crate) struct Args {
+    /// The file (TOML); - for stdin
+    #[arg(required_unless_present = "export")]
+    file: Option<PathBuf>,
+    /// Show the difference without changing anything
+    #[arg(long)]
+    dry_run: bool,
+    /// Also remove the roles, issuers, rules and signers that the file does not declare
+    #[arg(long)]
+    prune: bool,
+    /// Allow the file to restore roles, rules and settings that were revoked or replaced earlier
+    #[arg(long)]
+    restore_revoked: bool,
+    /// Print the cluster as such a file, without any secrets, and change nothing
+    #[arg(long, conflicts_with_all = ["file", "dry_run", "prune", "restore_revoked"])]
+    export: bool,
+}
+
+/// The document `apply`.
+#[derive(Debug, Serialize)]
+struct Document<'a> {
+    dry_run: bool,
+    changes: Vec<Change>,
+    undeclared: &'a [Change],
+}
+
+pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    if global.flags.ledger {
+        return Err(CliError::usage(
+            "--ledger would have no effect: this command applies to the whole cluster",
+            "leave it out, and name the ledgers in the file",
+        ));
+    }
+    let global = &Global { ledger: None, ..global.clone() };
+    let Some(path) = &args.file else { return online(global, export) };
+    let declaration = read(path)?;
+    online(global, async |session| {
+        let options = Options {
+            undeclared: if args.prune { Undeclared::Prune } else { Undeclared::Report },
+            restore_revoked: args.restore_revoked,
+            is_operator: is_operator(global, session)?,
+        };
+        let reconciler = Reconciler { client: &session.client, declaration: &declaration, options };
+        if args.dry_run { preview(session, reconciler).await } else { execute(session, reconciler).await }
+    })
+}
+
+fn read(path: &Path) -> Result<Declaration, CliError> {
+    Declaration::parse(&read_text(path)?, path.parent().unwrap_or(Path::new(""))).map_err(|error| {
+        let next = "correct the file; nothing was changed (docs/operations/apply.md)";
+        CliError::usage(format!("{}, {error}", path.display()), next)
+    })
+}
+
+/// Whether the session uses an operator certificate.
+fn is_operator(global: &Global, session: &Session) -> Result<bool, CliError> {
+    // A context can name a certificate that an API key replaces, and that need not exist.
+    let certificate = global.settings()?.cert.and_then(|path| client_key_in(&path).ok());
+    Ok(certificate.is_some_and(|it| it.is_operator() && session.client.public_key() == Some(it.public_key)))
+}
+
+async fn preview(session: &Session, reconciler: Reconciler<'_>) -> Result<Exit, CliError> {
+    let plan = Box::pin(reconciler.plan()).await?;
+    show(session, &plan, plan.changes().cloned().collect(), true)?;
+    if let Err(error) = reconciler.refuse_restoring(&plan) {
+        session.output.warn(&format!("applying it needs --restore-revoked, because {error}"));
+    }
+    let is_in_sync = plan.changes().next().is_none() && plan.undeclared.is_empty() && plan.access.closed;
+    Ok(if is_in_sync { Exit::Done } else { Exit::Drift })
+}
+
+async fn execute(session: &Session, reconciler: Reconciler<'_>) -> Result<Exit, CliError> {
+    let mut done = Vec::new();
+    let plan = match Box::pin(reconciler.apply(&mut done)).await.map_err(CliError::from) {
+        Err(error) if !done.is_empty() => {
+            let advice = error.exit().1.map(|next| format!("{next}; ")).unwrap_or_default();
+            return Err(CliError::Partly {
+                done: format!("before that, the command made {}", text::count(done.len(), "change")),
+                source: Box::new(error),
+                next: format!("{advice}repeating the command makes the remaining changes"),
+            });
+        }
+        applied => applied?,
+    };
+    let is_new_role = |change: &&Change| change.kind == Kind::Principal && change.action == Action::Add;
+    let principals: BTreeSet<String> = done.iter().filter(is_new_role).map(|it| it.name.clone()).collect();
+    show(session, &plan, done, false)?;
+    for name in &principals {
+        warn_about_roles(session, &plan.access, name).await;
+        if !can_authenticate(&plan.access, name) {
+            session.output.hint(&format!("{name} has no key yet: `quorate access key {name}` creates one"));
+        }
+    }
+    Ok(Exit::Done)
+}
+
+fn show(session: &Session, plan: &Plan, changes: Vec<Change>, dry_run: bool) -> Result<(), CliError> {
+    session.output.result("apply", &Document { dry_run, changes, undeclared: &plan.undeclared }, table)?;
+    plan.warnings.iter().for_each(|warning| session.output.warn(warning));
+    if !plan.undeclared.is_empty() {
+        session.output.warn(
+            "the cluster has access that the file does not declare: add it to the file, or pass --prune",
+        );
+    }
+    Ok(())
+}
+
+fn table(document: &Document<'_>) -> String {
+    let line = |change: &Change| {
+        let (sign, note) = match change.action {
+            Action::Add if change.restores_revoked => ('+', " (revoked earlier)"),
+            Action::Add => ('+', ""),
+            Action::Remove => ('-', ""),
+            Action::Keep => ('?', " (not declared)"),
+        };
+        format!("{sign} {}{note}\n", text::line(&change.to_string()))
+    };
+    let lines: String = document.changes.iter().chain(document.undeclared).map(line).collect();
+    let count = text::count(document.changes.len(), "change");
+    match (document.changes.is_empty(), document.dry_run) {
+        (true, _) if lines.is_empty() => "nothing to change: the cluster matches the file\n".to_owned(),
+        (true, _) => format!("{lines}nothing to change\n"),
+        (false, true) => format!("{lines}would make {count}\n"),
+        (false, false) => format!("{lines}made {count}\n"),
+    }
+}
+
+async fn export(session: &Session) -> Result<Exit, CliError> {
+    let export = Box::pin(apply::export(&session.client)).await?;
+    export.warnings.iter().for_each(|warning| session.output.warn(warning));
+    session.output.result("declaration", &json!({"toml": export.text}), |_| export.text.clone())
+}
