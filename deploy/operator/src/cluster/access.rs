@@ -1,11 +1,14 @@
-//! Makes the cluster's permissions those of `spec.access`.
+//! Makes the cluster's permissions and ledgers those of `spec.access` and `spec.ledgers`, with the reconciler of `quorate apply`.
 //!
 //! A key is in its Secret before the cluster knows it, so no valid key is ever lost. The operator recognises its keys by their
 //! note, and leaves alone all other keys, and the names that have none of its keys.
 
+use std::collections::BTreeMap;
+
 use anyhow::{Context as _, Result};
 use k8s_openapi::api::core::v1::Secret;
-use quorate_client::{Access, AccessChange, ApiKey, Client, Credential, Grant, Principal};
+use quorate_admin::apply::{Declaration, Options, Reconciler, Undeclared};
+use quorate_client::{Access, AccessChange, ApiKey, Client, Credential, Grant};
 use serde_json::json;
 
 use crate::api::cluster::{self, QuorateCluster};
@@ -14,37 +17,52 @@ use crate::objects::names::{API_KEY, BACKUP_PRINCIPAL};
 
 const NOTE: &str = "kept in a Secret by quorate-operator";
 
-struct Wanted {
-    name: String,
-    grants: Vec<Grant>,
-    public_key: Vec<u8>,
-}
+/// The public key of each principal in the spec.
+type Keys = BTreeMap<String, Vec<u8>>;
 
 pub(super) async fn apply(kube: &Kubernetes, cluster: &QuorateCluster, client: &Client) -> Result<()> {
     let reads_all = cluster::Grant { role: "reader".to_owned(), ledger: Some("*".to_owned()), prefix: None };
     let mut principals = cluster.spec.access.principals.clone();
     principals.push(cluster::Principal { name: BACKUP_PRINCIPAL.to_owned(), grants: vec![reads_all] });
-    let mut wanted = Vec::new();
+    let mut declaration = Declaration::default();
+    let mut keys = Keys::new();
     for cluster::Principal { name, grants } in principals {
-        let public_key = key(kube, cluster, &name).await?.public_key()?;
+        keys.insert(name.clone(), key(kube, cluster, &name).await?.public_key()?);
         let grants = grants.into_iter().map(|grant| Grant {
             role: grant.role,
             ledger: grant.ledger.unwrap_or_default(),
             key_prefix: grant.prefix.unwrap_or_default().into(),
         });
-        wanted.push(Wanted { name, grants: grants.collect(), public_key });
+        declaration.principals.insert(name, grants.collect());
     }
-    let change = difference(&client.list_access().await?, &wanted, !cluster.spec.access.open);
-    // First, because nothing would remind us after the change. A name that comes back must get a new key.
-    for gone in &change.credentials {
-        if wanted.iter().all(|wanted| wanted.name != gone.principal) {
-            kube.delete_secret(&cluster.key_secret(&gone.principal)).await?;
-        }
+    let change = difference(&client.list_access().await?, &keys, !cluster.spec.access.open);
+    // The key of a removed name is revoked last, because nothing else would remind us of its Secret and its roles. A name that
+    // comes back must get a new key.
+    for gone in change.credentials.iter().filter(|key| !keys.contains_key(&key.principal)) {
+        kube.delete_secret(&cluster.key_secret(&gone.principal)).await?;
+        declaration.principals.insert(gone.principal.clone(), Vec::new());
     }
+    reconcile(client, &declaration).await?;
     if change != AccessChange::default() {
         client.change_access(change).await?;
     }
     Ok(())
+}
+
+pub(super) async fn create_ledgers(cluster: &QuorateCluster, client: &Client) -> Result<()> {
+    let ledgers = cluster.spec.ledgers.iter().map(|name| (name.clone(), None)).collect();
+    reconcile(client, &Declaration { ledgers, ..Declaration::default() }).await
+}
+
+async fn reconcile(client: &Client, declaration: &Declaration) -> Result<()> {
+    // The spec is the only authority on its principals, so a role that was revoked by hand is granted again.
+    let options = Options { undeclared: Undeclared::Ignore, restore_revoked: true, is_operator: true };
+    let mut done = Vec::new();
+    let applied = Box::pin(Reconciler { client, declaration, options }.apply(&mut done)).await;
+    for change in done {
+        tracing::info!(action = ?change.action, "{change}");
+    }
+    Ok(applied.map(drop)?)
 }
 
 async fn key(kube: &Kubernetes, cluster: &QuorateCluster, principal: &str) -> Result<ApiKey> {
@@ -61,38 +79,26 @@ async fn key(kube: &Kubernetes, cluster: &QuorateCluster, principal: &str) -> Re
     Ok(key)
 }
 
-fn difference(now: &Access, wanted: &[Wanted], closed: bool) -> AccessChange {
+/// The change of the access mode and of the operator's keys.
+fn difference(now: &Access, wanted: &Keys, closed: bool) -> AccessChange {
     let mut change =
         AccessChange { closed: (now.closed != closed).then_some(closed), ..AccessChange::default() };
-    let mut grant = |name: &str, grants: &[Grant]| {
-        let known = now.principals.iter().find(|principal| principal.name == name);
-        let has = known.map_or(&[][..], |known| &known.grants);
-        if !(has.iter().all(|one| grants.contains(one)) && grants.iter().all(|one| has.contains(one))) {
-            let revision = known.and_then(|known| known.revision);
-            change.principals.push(Principal { name: name.to_owned(), grants: grants.to_vec(), revision });
-        }
-    };
-    for Wanted { name, grants, public_key } in wanted {
-        grant(name, grants);
+    for (name, public_key) in wanted {
         // A key that somebody revoked stays revoked.
         let revoked_before_restore = now.inherited_credentials.iter().filter(|known| known.revoked);
         if now.credentials.iter().chain(revoked_before_restore).all(|known| known.public_key != *public_key) {
-            let (principal, public_key) = (name.clone(), public_key.clone().into());
             change.credentials.push(Credential {
-                principal,
-                public_key,
+                principal: name.clone(),
+                public_key: public_key.clone().into(),
                 note: NOTE.to_owned(),
                 ..Credential::default()
             });
         }
     }
     for known in now.credentials.iter().filter(|known| known.note == NOTE && !known.revoked) {
-        match wanted.iter().find(|wanted| wanted.name == known.principal) {
-            Some(wanted) if wanted.public_key == known.public_key => continue,
-            Some(_) => {}
-            None => grant(&known.principal, &[]),
+        if wanted.get(&known.principal).is_none_or(|public_key| known.public_key != *public_key) {
+            change.credentials.push(Credential { revoked: true, ..known.clone() });
         }
-        change.credentials.push(Credential { revoked: true, ..known.clone() });
     }
     change
 }
@@ -101,14 +107,13 @@ fn difference(now: &Access, wanted: &[Wanted], closed: bool) -> AccessChange {
 mod tests {
     use super::*;
 
-    fn app() -> [Wanted; 1] {
-        let grants = vec![Grant { role: "reader".into(), ledger: "*".into(), ..Grant::default() }];
-        [Wanted { name: "app".into(), grants, public_key: vec![1] }]
+    fn app() -> Keys {
+        Keys::from([("app".into(), vec![1])])
     }
 
     fn with_app() -> Access {
-        let AccessChange { principals, credentials, .. } = difference(&Access::default(), &app(), true);
-        Access { closed: true, principals, credentials, ..Access::default() }
+        let AccessChange { credentials, .. } = difference(&Access::default(), &app(), true);
+        Access { closed: true, credentials, ..Access::default() }
     }
 
     #[test]
@@ -121,11 +126,10 @@ mod tests {
     }
 
     #[test]
-    fn only_the_operators_own_names_are_taken_back() {
+    fn only_the_operators_own_keys_are_revoked() {
         let mut now = with_app();
-        let change = difference(&now, &[], true);
-        assert!(change.credentials[0].revoked && change.principals[0].grants.is_empty());
+        assert!(difference(&now, &Keys::new(), true).credentials[0].revoked);
         now.credentials[0].note = "made with quorate access".into();
-        assert_eq!(difference(&now, &[], true), AccessChange::default());
+        assert_eq!(difference(&now, &Keys::new(), true), AccessChange::default());
     }
 }

@@ -147,12 +147,10 @@ impl Upkeep<'_> {
     }
 
     async fn ledgers(&self, leader: &Leader) -> Result<()> {
-        for name in &self.cluster.spec.ledgers {
-            if !self.seen.has_ledger(name) {
-                leader.verifying.create_ledger(name).await?;
-            }
+        if self.cluster.spec.ledgers.iter().all(|name| self.seen.has_ledger(name)) {
+            return Ok(());
         }
-        Ok(())
+        access::create_ledgers(self.cluster, &leader.verifying).await
     }
 
     /// The policy names the present cosigners, proven from the founder on: new clients never trust a former member's key.
