@@ -54,8 +54,9 @@ help-all:
 	@echo '  make release-test    Run the cluster tests against the release build'
 	@echo '  make admission-matrix Test the emergency exits of admission while the webhook, a registry or the ledger fails'
 	@echo '  make gateway-long    Test the gateway with two versions of cosign, Fulcio and a timestamp authority'
+	@echo '  make deployment-test Run the steps of docs/operations/deployment.md on machines with systemd (needs root)'
 	@echo '  make compose-test    Run the steps of deploy/compose/README.md with a private Docker daemon (needs root)'
-	@echo '  make traces-test     Send traces from a build with the otel feature to a real receiver (docs/operations/traces.md)'
+	@echo '  make traces-test     Send traces from a build with the otel feature to a real receiver (docs/operations/log.md)'
 	@echo '  make life            Take a cluster with a million keys through its whole life cycle (KEYS=20000 for fewer)'
 	@echo '  make second-year     Replace, rotate and restore a cluster with everything attached, in ten orders (ORDERS="3 7" for others)'
 	@echo '  make rotation        Archive and drop 12 ledgers of 100,000 entries, and check that disk use and memory stay flat'
@@ -65,7 +66,7 @@ help-all:
 	@echo '  make drills          Rehearse every runbook fault and administrative task, and check what the nodes report'
 	@echo '  make lies            Inject each Byzantine fault in docs/trust.md, and print how it is detected'
 	@echo '  make conviction-bench Measure the time from evidence against a leader to the next certified write'
-	@echo '  make jepsen          Inject faults into five real nodes for at least three hours (needs root; docs/fault-testing.md)'
+	@echo '  make jepsen          Inject faults into five real nodes for at least three hours (needs root; docs/reliability.md)'
 	@echo '  make network-matrix  Test idle clusters and the largest transaction at 2 to 250 ms and 10 to 100 Mbit/s (needs root)'
 	@echo '  make simulation      Simulate 100 hours of faults from 2,000 seeds (SEEDS=100 for fewer)'
 	@echo '  make planted-bugs    Plant bugs in a copy of the source, and print which test finds each (needs root)'
@@ -75,7 +76,7 @@ help-all:
 	@echo '  make kubelet         Install the chart on a real kubelet in a QEMU guest (needs root and micromamba)'
 	@echo '  make completeness    Verify scans and histories of a million keys'
 	@echo '  make import          Import from a real immudb, compare the data, and measure the throughput (docs/import.md)'
-	@echo 'Benchmarks (docs/benchmarking.md):'
+	@echo 'Benchmarks (docs/performance.md):'
 	@echo '  make bench           Run the microbenchmarks, which need no cluster'
 	@echo '  make compare         Compare a cluster with etcd'
 	@echo '  make compare-rekor   Compare the Sigstore log with rekor-tiles'
@@ -90,7 +91,7 @@ help-all:
 	@echo '  make advisory-figures  Measure the import of 250,000 advisories, and the check of an SBOM beside osv-scanner'
 	@echo '  make impact-figures  Measure an impact query over 10,000 SBOMs, with and without 250,000 advisories'
 	@echo '  make version-references  Compare the order of versions with dpkg, rpm and published test data (CONTRIBUTING.md)'
-	@echo '  make sick-nodes      Measure how one degraded node affects the cluster (needs root; docs/fault-testing.md)'
+	@echo '  make sick-nodes      Measure how one degraded node affects the cluster (needs root; docs/reliability.md)'
 
 # Building
 
@@ -329,7 +330,7 @@ operator:
 
 # make test-long
 
-LONG_TESTS := doc lint-features release-test compat-long upgrade-test fuzz-short wheel-test package-test archive-test compose-test traces-test import kubernetes completeness life rotation hostile \
+LONG_TESTS := doc lint-features release-test compat-long upgrade-test fuzz-short wheel-test package-test deployment-test archive-test compose-test traces-test import kubernetes completeness life rotation hostile \
 	gateway-long second-year trail-rotations follower-model network-matrix simulation jepsen
 .PHONY: test-long $(LONG_TESTS) fuzz planted-bugs planted-app-bugs lies conviction-bench drills admission-matrix
 KEYS ?= 1000000
@@ -398,6 +399,9 @@ wheel-test: build
 
 package-test: build-pgo
 	tools/deploy-test $(PGO_BINARY) package debian
+
+deployment-test: build-all
+	tools/deploy-test $(DEBUG)/quorate deployment
 
 archive-test: portable
 	tools/deploy-test $(PORTABLE) archive

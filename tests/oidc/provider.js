@@ -23,7 +23,7 @@ const server = createServer()
 await new Promise((listening) => server.listen(0, '127.0.0.1', listening))
 const url = `http://127.0.0.1:${server.address().port}`
 
-const provider = new Provider(url, {
+const provider = new Provider(process.env.ISSUER ?? url, {
   clients: [
     ...jobs.map((job) => ({
       client_id: job,
@@ -83,6 +83,8 @@ async function confirm(accountId, userCode) {
   await Object.assign(code, { accountId, scope: code.params.scope, grantId: await grant.save() }).save()
 }
 
+// With the variable ISSUER, it runs behind the proxy of company.js.
+provider.proxy = 'ISSUER' in process.env
 const serve = provider.callback()
 server.on('request', async (request, response) => {
   const asked = new URL(request.url, url)

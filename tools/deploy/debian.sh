@@ -40,7 +40,7 @@ debian_boot() {
     for group in "${groups[@]}"; do echo "$BASHPID" >"$group/cgroup.procs"; done
     exec systemd-nspawn --quiet --boot --register=no --keep-unit --link-journal=no --resolv-conf=off --console=read-only \
       --directory "$tree" --machine "$ns-$name" --network-namespace-path "/run/netns/$ns-$name" \
-      --bind "$work/machines" --bind "$work/machines/$name:/root"
+      --bind "$work/machines" --bind "$work/roots" --bind "$work/machines/$name:/root"
   ) >"$tree.log" 2>&1 </dev/null &
   for _ in $(seq 600); do
     grep -q 'Reached target.*Multi-User' "$tree.log" && { tr -d ' ' <"/proc/$!/task/$!/children" >"$tree.pid"; return; }

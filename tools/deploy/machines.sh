@@ -4,6 +4,8 @@
 # namespaces cannot be made, the machines are the addresses 127.0.1.1 to 127.0.1.3. A script named scp copies between them.
 
 MACHINES=(ledger-1 ledger-2 ledger-3 client admin)
+# Additional environment variables for the next block on a booted machine.
+machine_variables=()
 
 machines() {
   say "three machines: docs/operations/three-machines.md"
@@ -42,22 +44,27 @@ machines_network() {
   done
 }
 
-# scp -rp FILE HOST: copies a file into the home directory of a machine.
+# scp -rp FILE... [root@]HOST:[PATH] copies into the home directory of a machine, or to an absolute path of a booted one.
 machines_scp() {
   cat <<SCRIPT
 #!/usr/bin/env bash
 set -euo pipefail
-[ \$# = 3 ] && [ "\$1" = -rp ] || { echo "scp: expected -rp FILE HOST:" >&2; exit 1; }
-host="\${3%%:*}"
+[ \$# -ge 3 ] && [ "\$1" = -rp ] || { echo "scp: expected -rp FILE... HOST:" >&2; exit 1; }
+target="\${!#}"
+host="\${target%%:*}"
+host="\${host#root@}"
 case "\$host" in 127.0.1.*) host="ledger-\${host##*.}" ;; esac
-cp -rp "\$2" "$work/machines/\${host%.example}/\${3#*:}"
+case "\$target" in *:/*) top=roots ;; *) top=machines ;; esac
+cp -rp "\${@:2:\$#-2}" "$work/\$top/\${host%.example}/\${target#*:}"
 SCRIPT
 }
 
-# Writes each block "sh @MACHINE" to NN.MACHINE.sh, and a "text" block after it to NN.MACHINE.expect.
+# Writes each block "sh @MACHINE" to NN.MACHINE.sh, and a "text" block after it to NN.MACHINE.expect. A block
+# "LANGUAGE @MACHINE FILE" is a file that the reader saves, and goes to NN.MACHINE.file.FILE.
 machines_blocks() {
   awk -v out="$work/blocks" '
     /^```sh @/ { split($2, word, "@"); name = sprintf("%s/%02d.%s", out, ++count, word[2]); file = name ".sh"; next }
+    /^```[a-z]+ @[a-z]+ ./ { file = sprintf("%s/%02d.%s.file.%s", out, ++count, substr($2, 2), $3); next }
     /^```text$/ { file = name ".expect"; next }
     /^```/ { file = ""; next }
     file != "" { print > file }
@@ -78,7 +85,7 @@ machines_run() {
     command=(ip netns exec "$ns-$name" "${command[@]}")
   elif [ "$machine_mode" = booted ]; then
     command=(nsenter --all --target "$(cat "$work/roots/$name.pid")"
-      env -i -C /root HOME=/root PATH=/usr/sbin:/usr/bin timeout 300 bash -euo pipefail -c "$(cat "$block")")
+      env -i -C /root HOME=/root PATH=/usr/sbin:/usr/bin "${machine_variables[@]}" timeout 300 bash -euo pipefail -c "$(cat "$block")")
   else
     sed -i 's/ledger-\([123]\)\.example/127.0.1.\1/g; s/ledger-\$node\.example/127.0.1.$node/g' "$block"
   fi

@@ -1,0 +1,79 @@
+# Runs the commands of docs/operations/deployment.md as they are written, on the booted machines of debian.sh. Sourced by tools/deploy-test.
+#
+# One more network namespace holds the company's identity providers and object store (tests/oidc/company.js). The network has no route
+# to anything else.
+
+deployment() {
+  say "from three machines to a complete deployment: docs/operations/deployment.md"
+  if [ "$(id -u)" != 0 ]; then skip "deployment: needs root"; return; fi
+  have dh debhelper && have debootstrap debootstrap && have ip iproute2 && have systemd-nspawn systemd-container &&
+    have openssl openssl && have npm npm ||
+    { skip "deployment: debhelper, debootstrap, systemd-container, openssl or npm is missing and cannot be installed"; return; }
+  local booted=(ledger-{1..3} admin job laptop) work="$work/deployment" ns="$ns-deploy" machine_mode=booted tar name block
+  local MACHINES=("${booted[@]}" sso) machine_variables
+  mkdir -p "$work/blocks"
+  tar="$(base_system "" systemd,curl)" && machines_network || { skip "deployment: no base system or no network namespaces"; return; }
+  sed -i 's/sso.example$/& ci.example s3.example/' "/etc/netns/$ns"-*/hosts
+  DEB_BUILD_OPTIONS=noautodbgsym tools/package "$quorate" "$work/home" >/dev/null
+  machines_blocks docs/operations/deployment.md
+  deployment_company
+  for name in "${booted[@]}"; do
+    debian_boot "$name" "$tar"
+    cat "$work/company/ca.crt" >>"$work/roots/$name/etc/ssl/certs/ca-certificates.crt"
+    deployment_check "$name" 'dpkg -i ./quorate_*.deb'
+  done
+  cp "$work"/company/{tls.crt,tls.key,cosign.pub} "$work/machines/admin"
+
+  for block in "$work"/blocks/*; do
+    for name in $(basename "$block" | cut -d . -f 2 | tr , ' '); do
+      machine_variables=()
+      case "$block:$name" in
+        *.file.*) install -m 0600 "$block" "$work/machines/$name/${block##*.file.}"; continue ;;
+        *:job) machine_variables=(ACTIONS_ID_TOKEN_REQUEST_URL='https://ci.example/actions?version=2' ACTIONS_ID_TOKEN_REQUEST_TOKEN=job) ;&
+        *:laptop) cp "$work"/machines/admin/cluster/client/{*.policy,authority.crt} "$work/company/app.tar.gz" "$work/machines/$name" ;;
+      esac
+      machines_run "$block" "$name"
+    done
+  done
+  deployment_results
+  echo "every command of the page worked, under systemd"
+}
+
+# Starts the providers and the object store, and puts the store's bucket and credentials in place of the page's examples.
+deployment_company() {
+  local company="$work/company" key=(-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2) bucket id secret
+  cp -r tests/oidc "$company"
+  (
+    cd "$company"
+    npm ci --no-audit --no-fund --prefer-offline
+    openssl req -x509 "${key[@]}" -subj /CN=Company -keyout ca.key -out ca.crt
+    openssl req -x509 "${key[@]}" -subj /CN=services -keyout tls.key -out tls.crt -CA ca.crt -CAkey ca.key \
+      -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:sso.example,DNS:ci.example,DNS:s3.example,DNS:ledger-1.example
+    openssl genpkey -algorithm ec -pkeyopt ec_paramgen_curve:P-256 | openssl pkey -pubout -out cosign.pub
+    echo release >app.tar.gz
+  ) >"$work/company.log" 2>&1 || { cat "$work/company.log"; fail "the company's services cannot be set up"; }
+  read -r -t 60 bucket id secret < <(cd "$company" &&
+    ip netns exec "$ns-sso" node company.js tls.crt tls.key "$(dirname "$quorate")/examples/object_store" 2>>"$work/company.log") ||
+    { cat "$work/company.log"; fail "the company's services do not start; \`make build-all\` builds the object store"; }
+  sed -i "s|//ledger-backups/|//$bucket/|; s/=KEY_ID$/=$id/; s/=SECRET$/=$secret/" "$work"/blocks/*.file.quorate-backup
+}
+
+# deployment_check MACHINE COMMAND [OUTPUT]
+deployment_check() {
+  echo "$2" >"$work/check.sh"
+  echo "${3:-}" | sed '/^$/d' >"$work/check.expect"
+  machines_run "$work/check.sh" "$1"
+}
+
+# What the page promises, but does not show.
+deployment_results() {
+  machine_variables=()
+  deployment_check admin 'quorate apply deployment.toml --dry-run' 'the cluster matches the file'
+  deployment_check admin 'quorate hardening show' 'recovery'
+  deployment_check job 'curl -fsS --retry 20 --retry-all-errors --retry-delay 1 https://ledger-1.example:7480/api/v2/checkpoint' 'ledger-1.example'
+  deployment_check job 'echo other >other; quorate notarize other -l builds; quorate authenticate other --gate gate.toml || echo "exit $?"' 'exit 4'
+  deployment_check laptop 'quorate untrust app.tar.gz --ledger builds'
+  deployment_check job 'quorate authenticate app.tar.gz --gate gate.toml || echo "exit $?"' 'exit 4'
+  deployment_check ledger-2 'until quorate health --http 127.0.0.1:7470; do sleep 1; done; systemctl stop quorate-backup'
+  deployment_check admin 'export $(grep ^AWS quorate-backup); quorate backup verify $(grep -o "s3://[^ ]*" quorate-backup)' 'builds'
+}
