@@ -215,7 +215,7 @@ fn kinds(machines: &Machines, arguments: &Arguments) -> Vec<Kind> {
     let (possible, left_out): (Vec<Kind>, Vec<Kind>) = asked.iter().copied().partition(is_possible);
     if !left_out.is_empty() {
         let names: Vec<String> = left_out.iter().map(ToString::to_string).collect();
-        println!("cannot be made here (docs/fault-testing.md says what they need): {}", names.join(", "));
+        println!("cannot be made here (docs/reliability.md says what they need): {}", names.join(", "));
     }
     possible.into_iter().filter(|kind| *kind != Kind::Upgrade).collect()
 }

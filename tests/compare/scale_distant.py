@@ -1,4 +1,4 @@
-"""The measurements of tests/compare/scale with distant nodes. docs/benchmarking.md describes their methods."""
+"""The measurements of tests/compare/scale with distant nodes. docs/performance.md describes their methods."""
 
 import argparse
 import concurrent.futures

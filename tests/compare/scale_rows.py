@@ -1,4 +1,4 @@
-"""The measurements of tests/compare/scale on loopback. docs/benchmarking.md describes their methods."""
+"""The measurements of tests/compare/scale on loopback. docs/performance.md describes their methods."""
 
 import argparse
 import concurrent.futures

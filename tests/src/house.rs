@@ -14,7 +14,7 @@ struct Fence {
     allowed: &'static [&'static str],
 }
 
-/// Libraries that are used in a few places only (ARCHITECTURE.md, "Direction").
+/// Libraries that are used in a few places only (ARCHITECTURE.md, "Layers").
 const FENCES: &[Fence] = &[
     Fence { library: "rocksdb", allowed: &["node/store/"] },
     Fence { library: "axum", allowed: &["apps/gateway/"] },
