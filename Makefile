@@ -400,8 +400,8 @@ wheel-test: build
 package-test: build-pgo
 	tools/deploy-test $(PGO_BINARY) package debian
 
-deployment-test: build-all
-	tools/deploy-test $(DEBUG)/quorate deployment
+deployment-test: build-pgo build-all
+	tools/deploy-test $(PGO_BINARY) deployment
 
 archive-test: portable
 	tools/deploy-test $(PORTABLE) archive
