@@ -24,6 +24,9 @@ const MEMBERSHIP_INTERVAL: Duration = Duration::from_secs(15);
 /// One status an hour.
 const MEMBERSHIP_CHECKS_PER_STATUS: usize = 240;
 
+/// More first contacts than this are reported in one line.
+const MAX_LISTED_CONTACTS: usize = 10;
+
 /// What a command that talks to the cluster works with.
 pub(crate) struct Session {
     pub(crate) client: Client,
@@ -211,6 +214,13 @@ impl Session {
             self.output.hint(&format!(
                 "first contact with {later} ledgers of a trail: trusted because the policy's keys signed them"
             ));
+        }
+        if contacts.len() > MAX_LISTED_CONTACTS {
+            let count = contacts.len();
+            self.output.hint(&format!(
+                "first contact with {count} ledgers: trusted because the policy's keys signed them"
+            ));
+            return Ok(());
         }
         for checkpoint in contacts {
             self.output.hint(&format!(

@@ -57,7 +57,12 @@ impl Client {
             return Ok(own);
         }
         let system = self.cluster().ledger(&LedgerName::system()).to_string();
-        if name.is_registry() || own.log(&system).is_none() {
+        if name.is_registry() {
+            let problem =
+                format!("it does not list the log of {system}; give the cluster's _system.policy too");
+            return Err(ConfigError::Policy { problem }.into());
+        }
+        if own.log(&system).is_none() {
             let problem = format!(
                 "it lists neither the log of {origin} nor that of {system}, where its key could be looked up; add the \
                  log line of one of them (quorate policy export)"

@@ -119,9 +119,14 @@ async fn execute(session: &Session, reconciler: Reconciler<'_>) -> Result<Exit, 
     show(session, &plan, done, false)?;
     for name in &principals {
         warn_about_roles(session, &plan.access, name).await;
-        if !can_authenticate(&plan.access, name) {
-            session.output.hint(&format!("{name} has no key yet: `quorate access key {name}` creates one"));
-        }
+    }
+    let keyless: Vec<_> =
+        principals.into_iter().filter(|name| !can_authenticate(&plan.access, name)).collect();
+    if !keyless.is_empty() {
+        let names = text::shorten(&keyless.join(", "), 200);
+        session
+            .output
+            .hint(&format!("`quorate access key NAME` creates a key for those that have none yet: {names}"));
     }
     Ok(Exit::Done)
 }

@@ -4,7 +4,7 @@
 //! issuer and signer, so no further record is needed: an addition is marked if it includes an entry of an earlier revision that
 //! nothing in force includes. Each write is conditional on the revision that was compared, so a concurrent revocation is seen too.
 
-use futures::TryStreamExt as _;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_client::{Access, Client, Issuer, ReadOptions};
 use quorate_core::access::principal_key;
 use quorate_core::hardening::{RecordWrite, SystemRecords};
@@ -15,6 +15,7 @@ use quorate_sigstore::{RuleDefinition, Signers};
 use super::access::AccessPlan;
 use super::change::{Action, Change, Kind};
 use super::error::ApplyError;
+use super::plan::CONCURRENT_READS;
 use super::{issuers, roles, signers};
 use crate::access::{AccessError, all_issuers, grants_of, is_wider_rule, listing};
 
@@ -24,16 +25,20 @@ pub(super) async fn mark_access(
     now: &Access,
     plan: &mut AccessPlan,
 ) -> Result<(), ApplyError> {
-    for principal in plan.write.principals.iter().filter(|principal| principal.revision != Some(0)) {
+    // Nothing was revoked from a record that has been written at most once.
+    let principals: Vec<_> =
+        plan.write.principals.iter().filter(|it| it.revision.is_none_or(|it| it > 1)).collect();
+    let reads: Vec<_> = principals.iter().map(|it| revisions(client, principal_key(&it.name))).collect();
+    let histories: Vec<_> = stream::iter(reads).buffered(CONCURRENT_READS).try_collect().await?;
+    for (principal, history) in principals.into_iter().zip(histories) {
         let name = &principal.name;
-        let history = Box::pin(revisions(client, &principal_key(name))).await?;
         let earlier: Vec<_> = history.iter().flat_map(|access| grants_of(access, name)).cloned().collect();
         for grant in restored(&principal.grants, grants_of(now, name), &earlier, roles::is_at_least) {
             mark(&mut plan.changes, Kind::Principal, name, &roles::describe(grant));
         }
     }
     for issuer in plan.write.issuers.iter().filter(|issuer| issuer.revision != Some(0)) {
-        let history = Box::pin(revisions(client, &issuer_key(&issuer.name))).await?;
+        let history = Box::pin(revisions(client, issuer_key(&issuer.name))).await?;
         let earlier: Vec<_> = history.iter().flat_map(all_issuers).collect();
         let current = all_issuers(now).find(|current| current.name == issuer.name);
         for entry in restored_entries(issuer, current, &earlier) {
@@ -105,15 +110,15 @@ fn mark(changes: &mut [Change], kind: Kind, name: &str, entry: &str) {
 }
 
 /// Each revision of a system record, as the access that it alone would define.
-async fn revisions(client: &Client, key: &[u8]) -> Result<Vec<Access>, ApplyError> {
+async fn revisions(client: &Client, key: Vec<u8>) -> Result<Vec<Access>, ApplyError> {
     let unreadable = || AccessError::UnreadableRecord(key.escape_ascii().to_string());
     let system = client.ledger(LedgerName::SYSTEM);
-    let mut history = system.history(key).options(ReadOptions::new().linearizable()).stream();
+    let mut history = system.history(&key).options(ReadOptions::new().linearizable()).stream();
     let mut revisions = Vec::new();
     while let Some(write) = history.try_next().await? {
         let value = write.value.ok_or_else(unreadable)?.value;
         let mut records = SystemRecords::new(client.cluster().clone());
-        let write = RecordWrite { key: key.to_vec().into(), revision: write.revision.get(), value };
+        let write = RecordWrite { key: key.clone().into(), revision: write.revision.get(), value };
         records.put(write).map_err(|_| unreadable())?;
         revisions.push(listing(&records));
     }
