@@ -26,7 +26,7 @@ use crate::options::{Agreement, Consistency, Settings};
 use crate::policy_files::{Offer, PolicyFiles};
 use crate::routing::Replicas;
 use crate::session::Shared;
-use crate::transport::{Connector, Dialling, EndpointAddress};
+use crate::transport::{Connector, Diagnostics, Dialling, EndpointAddress};
 use crate::trust::{MemoryTrust, TrustStore};
 
 /// A credential, if one was set. An error is kept for [`ClientBuilder::build`]. Clones of a builder share the reloading.
@@ -59,6 +59,7 @@ pub struct ClientBuilder {
     roots: Source<RootCertStore>,
     identity: Source<Identity>,
     warnings: Warnings,
+    diagnostics: Diagnostics,
     connector: Option<Connector>,
     archives: Option<Arc<dyn ArchiveSource>>,
     offline: Option<Offline>,
@@ -178,6 +179,14 @@ impl ClientBuilder {
     /// or call the client. Default: nothing is reported.
     pub fn on_warning(mut self, warn: impl Fn(&str) + Send + Sync + 'static) -> Self {
         self.warnings = Warnings::to(Arc::new(warn));
+        self
+    }
+
+    /// Sets a function that is told the ID of the client's key, and the endpoint, duration and result of each attempt at a call.
+    /// The messages are for people and may change. They hold no secrets, and no contents of requests or responses. The function
+    /// must not block or call the client. Default: nothing is reported.
+    pub fn on_diagnostic(mut self, report: impl Fn(&str) + Send + Sync + 'static) -> Self {
+        self.diagnostics = Diagnostics::to(Arc::new(report));
         self
     }
 
@@ -341,8 +350,11 @@ impl ClientBuilder {
         };
         let credentials = Credentials { roots, identity, warnings: self.warnings.clone() };
         let own_key = credentials.identity().key_id();
+        if let Some(id) = own_key {
+            self.diagnostics.send(format_args!("key ID: {id}"));
+        }
         let archives = Archives::new(self.archives, self.offline, self.warnings.clone());
-        let dialling = Dialling { credentials, connector: self.connector };
+        let dialling = Dialling { credentials, connector: self.connector, diagnostics: self.diagnostics };
         Ok(Client::new(Shared {
             has_unproven_listing: false.into(),
             is_hardened: false.into(),

@@ -69,6 +69,7 @@
 //! | log in with a token of an identity provider | [`Client::login`] |
 //! | decide who may do what | [`Client::list_access`], [`Client::change_access`] |
 //! | operate the cluster | [`Client::health`], [`Client::status`], [`Client::admin`] |
+//! | see retries and timings | [`ClientBuilder::on_diagnostic`] |
 //! | handle errors | [`Error`] |
 //!
 //! # What you can rely on

@@ -61,6 +61,22 @@ pub fn identify(
     }
 }
 
+/// Says where [`identify`] takes the identity from. It reads no key, because a pipe can be read only once.
+#[must_use]
+pub fn describe(settings: &Context) -> String {
+    if let Some(path) = &settings.api_key_file {
+        format!("the API key in {}", path.display())
+    } else if let Some(path) = settings.cert.as_ref().or(settings.cert_key.as_ref()) {
+        format!("the client certificate {}", path.display())
+    } else if api_key_variable().is_some() {
+        format!("the API key in {}", variables::API_KEY.name)
+    } else if let Some((path, _)) = beside_policy(settings) {
+        format!("the client certificate {}, found beside the policy", path.display())
+    } else {
+        "none (anonymous)".to_owned()
+    }
+}
+
 /// The API key in a file, or in `QUORATE_API_KEY`. A certificate goes before the variable.
 pub fn key_in_use(settings: &Context) -> Result<Option<ApiKey>, ContextError> {
     if let Some(path) = &settings.api_key_file {

@@ -24,6 +24,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tonic::transport::{Channel, Endpoint, Uri};
 
+use super::diagnostics::Diagnostics;
 use crate::credentials::Credentials;
 use crate::error::ConfigError;
 
@@ -159,6 +160,7 @@ impl EndpointAddress {
 pub(crate) struct Dialling {
     pub(crate) credentials: Credentials,
     pub(crate) connector: Option<Connector>,
+    pub(crate) diagnostics: Diagnostics,
 }
 
 type Connect = dyn Fn(&str, u16) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> + Send + Sync;

@@ -7,6 +7,7 @@
 
 mod commit_stream;
 mod connect;
+mod diagnostics;
 mod failure;
 mod link;
 mod replica;
@@ -14,6 +15,7 @@ mod rpc;
 mod signed;
 
 pub(crate) use connect::{Connector, Dialling, EndpointAddress};
+pub(crate) use diagnostics::Diagnostics;
 pub(crate) use failure::Failure;
 #[cfg(test)]
 pub(crate) use link::Link;

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use quorate_core::position::NodeId;
 
+use super::diagnostics::Diagnostics;
 use super::link::Link;
 use super::{Dialling, EndpointAddress};
 use crate::credentials::Identity;
@@ -56,6 +57,10 @@ impl Replica {
 
     pub(crate) const fn address(&self) -> &EndpointAddress {
         &self.address
+    }
+
+    pub(super) const fn diagnostics(&self) -> &Diagnostics {
+        &self.dialling.diagnostics
     }
 
     /// Which node it is, if it has said so.

@@ -49,7 +49,11 @@ pub(crate) trait Rpc: Clone + Send + Sync {
     ) -> impl Future<Output = Result<Self::Response, Failure>> + Send {
         async move {
             let link = replica.link(identity).map_err(|error| Failure::Final(error.into()))?;
+            let attempt = replica.diagnostics().attempt::<Self>(replica.endpoint());
             let result = self.send_on(&link, timeout).await;
+            if let Some(mut attempt) = attempt {
+                attempt.end(result.as_ref().err());
+            }
             result.map_err(|failure| link.allow_for_rotation(failure, Self::ROUTE == Route::Leader))
         }
     }
