@@ -3,6 +3,7 @@
 //! * [`NodeConfig`]: the configuration of one node
 //! * [`cluster`]: the cluster file, which is the same on every node; [`addresses`]: where nodes have moved since
 //! * [`provision`]: creates the keys, certificates and configuration of a new cluster
+//! * [`existing`]: checks whether such files were created earlier
 //! * [`invitation`]: what a new node needs to join
 //! * [`renew`], [`check`]: renew and check certificates
 
@@ -10,6 +11,7 @@ pub mod addresses;
 pub mod check;
 pub mod cluster;
 pub mod console;
+pub mod existing;
 pub mod invitation;
 pub mod provision;
 pub mod renew;

@@ -105,6 +105,10 @@ pub fn provision_continuing(
     make(plan, out, now, Some(continues), is_hardened)
 }
 
+pub(crate) fn holds_cluster(out: &Path) -> bool {
+    out.join("node-1").exists() || out.join("authority").exists()
+}
+
 fn make(
     plan: &Plan,
     out: &Path,
@@ -112,7 +116,7 @@ fn make(
     continues: Option<ContinuedFile>,
     is_hardened: bool,
 ) -> Result<Cluster, ProvisionError> {
-    if out.join("node-1").exists() || out.join("authority").exists() {
+    if holds_cluster(out) {
         return Err(ProvisionError::Occupied(out.to_owned()));
     }
     let id = ClusterId::new(random::<16>()?);

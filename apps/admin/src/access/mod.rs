@@ -13,6 +13,7 @@ mod grants;
 mod issuers;
 mod keys;
 mod mode;
+mod registered;
 mod retry;
 pub mod trail;
 mod trails;
@@ -29,5 +30,6 @@ pub use grants::{
 pub use issuers::{IssuerChange, KeySource, change_issuer, enable_issuer, remove_issuer_rules};
 pub use keys::{KeyState, add_key, must_sign, next_key_signs};
 pub use mode::{Lockout, set_closed};
+pub use registered::{KeyMismatch, WantedKey};
 pub use retry::change;
 pub(crate) use trails::{is_unwritten, owns_control, trails_under};
