@@ -1,23 +1,22 @@
-//! The list of commands.
+//! Parses the command line, and reports one that is wrong.
+
+mod examples;
+mod groups;
+mod help;
+mod suggestions;
 
 use std::env;
+use std::ffi::OsString;
 
 use clap::error::ErrorKind;
-use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand, ValueEnum as _};
+use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, ValueEnum as _};
 use quorate_context::variables::Variable;
 
-use crate::args::{Global, without_empty_variables};
-use crate::commands::{
-    access, advisory, append, attest, audit, authenticate, backup, bench, certificates, checkpoint,
-    completions, console, context, delete, doctor, erase, events, evidence, explain, export, gate, gateway,
-    get, hardening, health, history, impact, import, init, inspect, ledger, list, login, manual, member,
-    metrics, mirror, notarize, notary, plan, policy, put, retract, scan, signer, sigstore, sql, status,
-    trail, tx, untrust, verify, watch, where_used,
-};
-#[cfg(feature = "server")]
-use crate::commands::{dev, downgrade, join, recover, server};
+use self::groups::{Command, Views, groups};
+use crate::args::{Global, OutputFormat, without_empty_variables};
 use crate::error::{CliError, Exit};
 use crate::output::{Format, Output};
+use crate::verbose;
 
 /// A replicated ledger database that proves every response
 #[derive(Debug, Parser)]
@@ -25,10 +24,9 @@ use crate::output::{Format, Output};
     name = "quorate",
     version,
     after_help = "\
-Try it on this machine:
-  quorate dev                      starts three nodes; Ctrl-C stops them
-  quorate put greeting hello       in another terminal
-  quorate get greeting
+Examples:
+  quorate dev                 # starts three nodes on this machine; Ctrl-C stops them
+  quorate put greeting hello  # in another terminal
 
 Every response is verified locally before it is shown: it must be signed as the trust policy
 requires, be consistent with earlier responses, and match the request.
@@ -46,171 +44,94 @@ pub(crate) struct Cli {
     command: Command,
 }
 
-/// In the order of `--help`: what a newcomer needs comes first.
-#[derive(Debug, Subcommand)]
-enum Command {
-    #[cfg(feature = "server")]
-    Dev(dev::Args),
-    Put(put::Args),
-    Get(get::Args),
-    Delete(delete::Args),
-    Erase(erase::Args),
-    History(history::Args),
-    Scan(scan::Args),
-    Tx(tx::Args),
-    Watch(watch::Args),
-    Ledger(ledger::Args),
-    Import(import::Args),
-
-    Append(append::Args),
-    Events(events::Args),
-    Export(export::Args),
-    Sql(sql::Args),
-    Mirror(mirror::Args),
-    Trail(trail::Args),
-
-    Status(status::Args),
-    Top(status::top::Args),
-    Console(console::Args),
-    Verify(verify::Args),
-    Checkpoint(checkpoint::Args),
-    Policy(policy::Args),
-    Evidence(evidence::Args),
-    Audit(audit::Args),
-
-    Notarize(notarize::Args),
-    Authenticate(authenticate::Args),
-    #[command(about = "Record that artifacts must not be used")]
-    Untrust(untrust::Args),
-    #[command(about = "Record that artifacts are no longer maintained")]
-    Unsupport(untrust::Args),
-    Advisory(advisory::Args),
-    Retract(retract::Args),
-    Explain(explain::Args),
-    Inspect(inspect::Args),
-    List(list::Args),
-    WhereUsed(where_used::Args),
-    Impact(impact::Args),
-    Notary(notary::Args),
-    Attest(attest::Args),
-    Sigstore(sigstore::Args),
-    Gate(gate::Args),
-    Gateway(gateway::Args),
-
-    Init(init::Args),
-    #[cfg(feature = "server")]
-    Server(server::Args),
-    Health(health::Args),
-    Doctor(doctor::Args),
-    Metrics(metrics::Args),
-    Member(member::Args),
-    #[cfg(feature = "server")]
-    Join(join::Args),
-    Certificates(certificates::Args),
-    Signer(signer::Args),
-    Backup(backup::Args),
-    #[cfg(feature = "server")]
-    Recover(recover::Args),
-    #[cfg(feature = "server")]
-    Downgrade(downgrade::Args),
-    Plan(plan::Args),
-    Bench(bench::Args),
-
-    Access(access::Args),
-    Hardening(hardening::Args),
-    Login(login::Args),
-    Logout(login::LogoutArgs),
-    Context(context::Args),
-    Completions(completions::Args),
-    Manual(manual::Args),
-}
-
 impl Cli {
     /// Parses the arguments and the environment variables of this process.
     pub(crate) fn from_process() -> Result<Self, clap::Error> {
         let mut command = without_empty_variables(Self::command(), &Variable::is_empty);
-        let matches = match command.try_get_matches_from_mut(env::args_os()) {
-            // The help lists the empty variables too.
-            Err(error) if error.kind() == ErrorKind::DisplayHelp => Self::command().try_get_matches()?,
-            matches => matches?,
-        };
-        let mut cli = Self::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
+        let (mut cli, matches) = Self::from_words(&mut command, &env::args_os().collect::<Vec<_>>())?;
         cli.global.note_flags(&matches);
+        verbose::start(&cli.global, &command, &matches);
         Ok(cli)
     }
 
-    pub(crate) fn run(&self) -> Result<Exit, CliError> {
-        let global = &self.global;
-        match &self.command {
-            #[cfg(feature = "server")]
-            Command::Dev(args) => dev::run(global, args),
-            Command::Put(args) => put::run(global, args),
-            Command::Get(args) => get::run(global, args),
-            Command::Delete(args) => delete::run(global, args),
-            Command::Erase(args) => erase::run(global, args),
-            Command::History(args) => history::run(global, args),
-            Command::Scan(args) => scan::run(global, args),
-            Command::Tx(args) => tx::run(global, args),
-            Command::Watch(args) => watch::run(global, args),
-            Command::Ledger(args) => ledger::run(global, args),
-            Command::Import(args) => import::run(global, args),
-            Command::Append(args) => append::run(global, args),
-            Command::Events(args) => events::run(global, args),
-            Command::Export(args) => export::run(global, args),
-            Command::Sql(args) => sql::run(global, args),
-            Command::Mirror(args) => mirror::run(global, args),
-            Command::Trail(args) => trail::run(global, args),
-            Command::Status(args) => status::run(global, args),
-            Command::Top(args) => status::top::run(global, args),
-            Command::Console(args) => console::run(global, args),
-            Command::Verify(args) => verify::run(global, args),
-            Command::Checkpoint(args) => checkpoint::run(global, args),
-            Command::Policy(args) => policy::run(global, args),
-            Command::Evidence(args) => evidence::run(global, args),
-            Command::Audit(args) => audit::run(global, args),
-            Command::Notarize(args) => notarize::run(global, args),
-            Command::Authenticate(args) => authenticate::run(global, args),
-            Command::Untrust(args) => untrust::untrust(global, args),
-            Command::Unsupport(args) => untrust::unsupport(global, args),
-            Command::Advisory(args) => advisory::run(global, args),
-            Command::Retract(args) => retract::run(global, args),
-            Command::Explain(args) => explain::run(global, args),
-            Command::Inspect(args) => inspect::run(global, args),
-            Command::List(args) => list::run(global, args),
-            Command::WhereUsed(args) => where_used::run(global, args),
-            Command::Impact(args) => impact::run(global, args),
-            Command::Notary(args) => notary::run(global, args),
-            Command::Attest(args) => attest::run(global, args),
-            Command::Sigstore(args) => sigstore::run(global, args),
-            Command::Gate(args) => gate::run(global, args),
-            Command::Gateway(args) => gateway::run(global, args),
-            Command::Init(args) => init::run(global, args),
-            #[cfg(feature = "server")]
-            Command::Server(args) => server::run(global, args),
-            Command::Health(args) => health::run(global, args),
-            Command::Doctor(args) => doctor::run(global, args),
-            Command::Metrics(args) => metrics::run(global, args),
-            Command::Member(args) => member::run(global, args),
-            #[cfg(feature = "server")]
-            Command::Join(args) => join::run(global, args),
-            Command::Certificates(args) => certificates::run(global, args),
-            Command::Signer(args) => signer::run(global, args),
-            Command::Backup(args) => backup::run(global, args),
-            #[cfg(feature = "server")]
-            Command::Recover(args) => recover::run(global, args),
-            #[cfg(feature = "server")]
-            Command::Downgrade(args) => downgrade::run(global, args),
-            Command::Plan(args) => plan::run(global, args),
-            Command::Bench(args) => bench::run(global, args),
-            Command::Access(args) => access::run(global, args),
-            Command::Hardening(args) => hardening::run(global, args),
-            Command::Login(args) => login::run(global, args),
-            Command::Logout(args) => login::logout(global, args),
-            Command::Context(args) => context::run(global, args),
-            Command::Completions(args) => completions::run(global, args, Self::command()),
-            Command::Manual(args) => manual::run(args, Self::command()),
-        }
+    fn from_words(
+        command: &mut clap::Command,
+        words: &[OsString],
+    ) -> Result<(Self, ArgMatches), clap::Error> {
+        let matches = match command.try_get_matches_from_mut(words) {
+            Ok(matches) => matches,
+            // The help is laid out only when it is needed. It lists the empty variables too.
+            Err(error) if is_help(&error) => {
+                return Err(help_view().try_get_matches_from(words).err().unwrap_or(error));
+            }
+            Err(error) => parse_without_short_verbose(words).ok_or_else(|| with_suggestion(error, words))?,
+        };
+        let cli = Self::from_arg_matches(&matches).map_err(|error| error.format(command))?;
+        check_output_format(cli.global.output, command, &matches)?;
+        Ok((cli, matches))
     }
+
+    pub(crate) fn run(&self) -> Result<Exit, CliError> {
+        self.command.run(&self.global, &Views { complete: complete_view, help: help_view })
+    }
+}
+
+fn complete_view() -> clap::Command {
+    examples::complete(Cli::command(), "quorate")
+}
+
+fn help_view() -> clap::Command {
+    help::layout(complete_view(), &groups())
+}
+
+fn is_help(error: &clap::Error) -> bool {
+    matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand)
+}
+
+/// A value of `put` may begin with a hyphen, so `put KEY -v` writes "-v", as it does in releases without `--verbose`.
+fn parse_without_short_verbose(words: &[OsString]) -> Option<ArgMatches> {
+    let command = without_empty_variables(Cli::command(), &Variable::is_empty);
+    command.mut_arg("verbose", |option| option.short(None)).try_get_matches_from(words).ok()
+}
+
+/// The innermost command that was given, and the names that lead to it.
+fn selected<'a>(root: &'a clap::Command, matches: &'a ArgMatches) -> (&'a clap::Command, Vec<&'a str>) {
+    let levels = std::iter::successors(matches.subcommand(), |(_, matches)| matches.subcommand());
+    let path: Vec<&str> = levels.map(|(name, _)| name).collect();
+    let command = path.iter().fold(root, |command, name| command.find_subcommand(name).unwrap_or(command));
+    (command, path)
+}
+
+fn with_suggestion(mut error: clap::Error, words: &[OsString]) -> clap::Error {
+    let root = Cli::command();
+    if let Ok(matches) = root.clone().ignore_errors(true).try_get_matches_from(words) {
+        let (command, path) = selected(&root, &matches);
+        suggestions::improve(&mut error, &root, command, &path);
+    }
+    error
+}
+
+/// Refuses a format for rows before a command that prints none has changed anything.
+fn check_output_format(
+    format: OutputFormat,
+    root: &clap::Command,
+    matches: &ArgMatches,
+) -> Result<(), clap::Error> {
+    let (command, path) = selected(root, matches);
+    let supported = OutputFormat::supported_by(command);
+    let name = format.name();
+    if supported.contains(&name) {
+        return Ok(());
+    }
+    let others = root.get_subcommands().filter(|it| OutputFormat::supported_by(it).contains(&name));
+    let message = format!(
+        "`quorate {}` does not support --output {name}, so nothing was done\n\n  tip: set --output (or QUORATE_OUTPUT) to one of {}; \
+         these commands support {name}: {}\n",
+        path.join(" "),
+        supported.join(", "),
+        others.map(clap::Command::get_name).collect::<Vec<_>>().join(", ")
+    );
+    Err(clap::Error::raw(ErrorKind::InvalidValue, message).with_cmd(root))
 }
 
 /// Ends the program: what was typed is no command line, or asks for help. With `-o json` or `-o yaml` an error is a document.
@@ -234,14 +155,16 @@ pub(crate) fn refuse(error: &clap::Error) -> ! {
 
 /// The output format that is asked for in words that clap cannot read as a whole.
 fn asked_format(words: impl Iterator<Item = String>, variable: Option<String>) -> Format {
-    let read = |value: &str| Format::from_str(value, false).ok();
+    let read = |value: &str| OutputFormat::from_str(value, false).ok().map(OutputFormat::documents);
     let mut format = variable.as_deref().and_then(read);
     let mut words = words.take_while(|word| word != "--");
     while let Some(word) = words.next() {
         let value = match word.strip_prefix("--") {
             Some(long) => long.strip_prefix("output"),
-            // -q may stand before it in the same word.
-            None => word.strip_prefix('-').and_then(|short| short.trim_start_matches('q').strip_prefix('o')),
+            // -q and -v may stand before it in the same word.
+            None => word
+                .strip_prefix('-')
+                .and_then(|short| short.trim_start_matches(['q', 'v']).strip_prefix('o')),
         };
         let value = match value {
             Some("") => words.next(),
@@ -268,6 +191,8 @@ fn parts(error: &clap::Error) -> (String, String) {
     (message, paragraphs.collect::<Vec<_>>().join("; "))
 }
 
+#[cfg(test)]
+mod help_tests;
 #[cfg(feature = "server")]
 #[cfg(test)]
 mod tests;

@@ -418,7 +418,7 @@ fn client_advice(error: &ClientError) -> (Exit, &'static str) {
             "this ledger can still be read and verified; `quorate ledger list` shows which ledgers accept writes",
         ),
         ClientError::IdempotencyKeyReused { .. } => {
-            (Exit::Error, "`quorate tx --request KEY` shows the transaction that the key belongs to")
+            (Exit::Error, "`quorate tx --idempotency-key KEY` shows the transaction that the key belongs to")
         }
         ClientError::InvalidArgument { field, .. } if field == NOT_AFTER => (Exit::Usage, CLOCKS),
         ClientError::InvalidArgument { .. } => (Exit::Usage, ""),

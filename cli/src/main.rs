@@ -5,7 +5,7 @@
 //! With `-o json` or `-o yaml` a document takes the place of text ([`output::json`]).
 //!
 //! ```text
-//! cli           the list of commands
+//! cli           the list of commands, their help, and suggestions for unknown words
 //! client_only   the error for commands that need the feature `server`
 //! commands      one module per command: its arguments, what it does, what it prints
 //! args          options that several commands take, the global ones among them
@@ -24,6 +24,7 @@
 //! confirm       confirmation of what cannot be undone
 //! process       threads, signals, random numbers
 //! termination   SIGTERM and SIGINT for process 1, and cleaning up before they end a command
+//! verbose       the diagnostics of --verbose
 //! ```
 
 mod args;
@@ -45,6 +46,7 @@ mod process;
 mod renewal;
 mod session;
 mod termination;
+mod verbose;
 
 use std::process::ExitCode;
 
@@ -61,6 +63,8 @@ fn main() -> ExitCode {
     let output = cli.global.output();
     let ended = prepared.and_then(|()| cli.run());
     termination::yield_to_signal();
+    // An error must remain the last line of stderr.
+    verbose::log("finished");
     let exit = ended.unwrap_or_else(|error| {
         let (exit, next) = error.exit();
         if !matches!(error, CliError::ReaderGone) {

@@ -17,7 +17,7 @@ use crate::error::CliError;
 use crate::output::Output;
 use crate::output::notary::Reporter;
 use crate::renewal::{explain_expiry, stay_logged_in};
-use crate::{evidence, offline, process};
+use crate::{evidence, offline, process, verbose};
 
 /// How often an idle command lets its client check for membership changes. The client itself asks at most once a minute.
 const MEMBERSHIP_INTERVAL: Duration = Duration::from_secs(15);
@@ -186,6 +186,7 @@ impl Session {
             output.hint("connections are not encrypted: others on the network can read them");
         }
         let ledger_name = global.ledger_name()?.to_string();
+        verbose::log(&format!("ledger: {ledger_name}"));
         let ledger = client.ledger(&ledger_name);
         Ok(Self { client, trust, ledger, ledger_name, output, verify: !global.no_verify })
     }
@@ -254,6 +255,7 @@ pub(crate) fn trusting_builder(
 
 /// A client with everything but its trust store.
 pub(crate) fn client_builder(global: &Global, settings: &Context) -> Result<ClientBuilder, CliError> {
+    verbose::log_settings(global, settings);
     if settings.endpoints.is_empty() && !global.endpoints.is_empty() {
         return Err(CliError::usage(
             "--endpoints (or QUORATE_ENDPOINTS) is empty",
@@ -271,7 +273,7 @@ pub(crate) fn client_builder(global: &Global, settings: &Context) -> Result<Clie
     if let Ok(directory) = evidence::directory(global, settings) {
         builder = builder.evidence_dir(directory.path());
     }
-    Ok(identify(builder, settings, |key, error| {
+    Ok(identify(verbose::observe(builder), settings, |key, error| {
         output.hint(&format!("{} is not used: {error}", key.display()));
     })?)
 }

@@ -15,12 +15,14 @@ pub(crate) struct ArtifactArgs {
     /// PATH              a file, or every file in a directory tree
     /// dir://PATH        a directory as one artifact
     /// git://PATH@REV    a commit
-    /// registry://IMAGE  an image in a registry, with all its platforms: HOST/NAME:TAG or @sha256:HEX
+    /// registry://IMAGE  an image with all its platforms: HOST/NAME:TAG or @sha256:HEX
     /// docker://IMAGE    a local Docker image; also podman://IMAGE
-    /// oci://PATH        the images in an OCI layout, a skopeo directory or a saved archive; :TAG selects one
+    /// oci://PATH        the images in an OCI layout, a skopeo directory or a saved
+    ///                   archive; :TAG selects one
     /// sbom://FILE       each component of an SBOM
-    /// apt://DIR         each package of an apt suite or Packages file, by its metadata; DIR may be a URL
-    /// yum://DIR         each package of a yum repository, by its metadata; DIR may be a URL
+    /// apt://DIR         each package of an apt suite or Packages file, by its metadata;
+    ///                   DIR may be a URL
+    /// yum://DIR         the same for a yum repository
     /// pkg:TYPE/NAME@V   a package, by its package URL
     /// hash:HEX          a SHA-256 hash; also HEX, sha256:HEX or IMAGE@sha256:HEX
     #[arg(value_name = "ARTIFACT", verbatim_doc_comment, required_unless_present_any = ["git", "hashes"])]

@@ -13,8 +13,9 @@ use quorate_context::{Context, Overrides, parse_nonzero_duration, path_in_list, 
 use quorate_core::name::{LedgerName, NameError};
 use quorate_core::policy::{Policy, PolicyFileError};
 
+use super::format::OutputFormat;
 use crate::error::CliError;
-use crate::output::{Format, Output};
+use crate::output::Output;
 
 #[derive(Debug, Clone, clap::Args)]
 #[command(next_help_heading = "Global options", mut_args(|arg| arg.hide_env_values(true)))]
@@ -83,7 +84,7 @@ pub(crate) struct Global {
         value_name = "FORMAT",
         default_value = "table"
     )]
-    pub(crate) output: Format,
+    pub(crate) output: OutputFormat,
 
     /// Timeout for each request, including retries
     #[arg(
@@ -103,6 +104,10 @@ pub(crate) struct Global {
     /// Print only results, warnings and errors
     #[arg(long, short = 'q', global = true)]
     pub(crate) quiet: bool,
+
+    /// Show the settings and the credential in use, and each call with its duration, on stderr
+    #[arg(long, short = 'v', global = true)]
+    pub(crate) verbose: bool,
 
     /// Accept responses without verifying their proofs
     #[arg(long, global = true)]
@@ -141,7 +146,7 @@ fn parse_ledger(text: &str) -> Result<String, NameError> {
 
 impl Global {
     pub(crate) const fn output(&self) -> Output {
-        Output::new(self.output, self.quiet)
+        Output::new(self.output.documents(), self.quiet)
     }
 
     /// The one ledger to use.

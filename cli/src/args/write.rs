@@ -113,7 +113,7 @@ impl WriteArgs {
         if self.receipt.is_some() && self.wait == WaitFor::Committed {
             return Err(CliError::usage(
                 "--receipt needs a certified write, and --wait committed does not wait for that",
-                "leave out --wait, or save the receipt later with `quorate tx --request KEY --receipt FILE`",
+                "leave out --wait, or save the receipt later with `quorate tx --idempotency-key KEY --receipt FILE`",
             ));
         }
         Ok(())

@@ -6,7 +6,7 @@ use clap::Subcommand;
 use quorate_admin::access::grants_of;
 use quorate_core::access::ANONYMOUS;
 
-use crate::args::Global;
+use crate::args::{Global, IfNotExists};
 use crate::error::{CliError, Exit};
 use crate::session::online;
 
@@ -33,10 +33,14 @@ These commands require administrator access. Pass an operator certificate with -
 (`quorate init` writes one to operator/), or use the API key of a principal with the administrator
 role.
 
-  quorate access add ci --role builder --ledger builds --expires 90d --out ci.key
+  quorate access add ci --role builder --ledger builds --expires-in 90d --out ci.key
   quorate access grant ci --role reader --ledger 'release-*'
-  quorate access grant anonymous --role reader --ledger packages          # all clients
+  quorate access grant anonymous --role reader --ledger packages  # all clients
   quorate access revoke ci --all
+  quorate access key ci --out ci-2.key --if-not-exists
+  quorate access list --cert operator/operator.crt --cert-key operator/operator.key
+  quorate access close
+  quorate access open
 
 Roles on ledgers (--ledger NAME, 'team-*' or '*'):
   verifier       reads checkpoints and proofs, but no contents
@@ -87,7 +91,14 @@ enum Command {
         key: KeyArgs,
     },
     /// Manage issuers: the identity providers and certificate authorities that vouch for people and jobs
-    #[command(subcommand)]
+    #[command(
+        subcommand,
+        after_help = "  quorate access issuer add sso --url https://sso.example --client-id quorate \\
+    --name developers --claim groups=engineering
+  quorate access issuer list
+  quorate access issuer enable sso
+  quorate access issuer remove sso"
+    )]
     Issuer(issuer::Command),
     Changes(changes::Args),
     Logins(logins::Args),
@@ -102,6 +113,8 @@ for Python does not (see docs/programs.md).
         /// Output directory
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
+        #[command(flatten)]
+        if_not_exists: IfNotExists,
     },
     /// Enable access control, after showing which clients would lose access
     Close {
@@ -115,8 +128,8 @@ for Python does not (see docs/programs.md).
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     refuse_ignored_ledger(global, &args.command)?;
-    if let Command::Certificate { out } = &args.command {
-        return keys::write_certificate(global, out);
+    if let Command::Certificate { out, if_not_exists } = &args.command {
+        return keys::write_certificate(global, out, *if_not_exists);
     }
     // --ledger says where a role holds, which may be several ledgers. The session is about none of them.
     let settings = Global { ledger: None, ..global.clone() };

@@ -18,6 +18,7 @@ An advisory untrusts ranges of package versions, including versions that are rec
 comes from an OSV feed, or from `quorate untrust` with a range.
 
   quorate advisory import all.zip
+  quorate advisory show MAL-2026-1
   quorate authenticate sbom://app.cdx.json --allow unknown
   quorate advisory list pkg:npm/left-pad")]
 pub(crate) struct Args {

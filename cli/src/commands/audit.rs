@@ -28,7 +28,7 @@ use crate::session::{Session, online, reading};
 
 mod key;
 
-/// Recompute ledgers from their entries and compare the result with what the nodes signed
+/// Recompute ledgers from their entries, and compare them with what the nodes signed
 #[derive(Debug, clap::Args)]
 #[command(
     args_conflicts_with_subcommands = true,
@@ -42,8 +42,8 @@ directory and exits with code 10. After a restore, restart it with the new polic
 the restored cluster has everything that it audited, and otherwise names the lost entries.
 
   quorate audit --dir /var/lib/quorate-audit --all-ledgers --listen 127.0.0.1:7490
-  quorate audit --dir audit --once              recompute everything so far, then stop
-  quorate audit --dir audit --once --values     read all values, too
+  quorate audit --dir audit --once              # recompute everything so far, then stop
+  quorate audit --dir audit --once --values     # read all values, too
   quorate audit key --dir audit --name auditor.example/one
 
 If the auditor has a key (see `quorate audit key`), it cosigns the checkpoints that it has
@@ -99,7 +99,7 @@ pub(crate) struct Args {
     accept_loss: Vec<ClusterOrigin>,
 
     /// Interval between comparisons of the nodes
-    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = parse_nonzero_duration)]
+    #[arg(long = "interval", alias = "compare-every", value_name = "DURATION", default_value = "1s", value_parser = parse_nonzero_duration)]
     compare_every: Duration,
 
     /// Cache size for each ledger, in MiB

@@ -40,6 +40,7 @@ An untrusted component or an unreadable SBOM is always reported, but fails the c
 --components or --gate. `quorate explain` shows the details.
 
   quorate authenticate release.tar.gz --author ci
+  quorate authenticate release.tar.gz --max-age 1m
   quorate authenticate release.tar.gz --gate gate.toml
   quorate authenticate release.tar.gz --bundle release.sigstore.json --bundle-signer release
   quorate authenticate dist/ --receipt-dir receipts/

@@ -24,6 +24,8 @@ pub(crate) use restore::{Continued, refused};
 
 /// Create, verify and restore backups
 #[derive(Debug, clap::Args)]
+#[command(after_help = "  quorate backup create --out /backup/prod
+  quorate backup verify /backup/prod --policy default.policy")]
 pub(crate) struct Args {
     #[command(subcommand)]
     command: Command,

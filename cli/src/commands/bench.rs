@@ -33,6 +33,8 @@ use quorate_time::clock::Stopwatch;
   quorate bench put --clients 4 --batch 1000 --wait committed -o json
   quorate bench verified-get --clients 64 --keys 1000000 --distribution zipf
   quorate bench mixed --reads 90 --clients 64
+  quorate bench get --keys 100000
+  quorate bench scan --page 1000
   quorate bench sweep --over-clients 1,4,16,64,256 --chart put.svg put --duration 5s
 
 Without --rate, each client sends its next request when it receives the previous response (closed

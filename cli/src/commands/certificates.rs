@@ -4,17 +4,20 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Subcommand;
+use quorate_config::existing;
 use quorate_config::renew::{PREVIOUS_CERTIFICATE, PREVIOUS_KEY, Renewal, Renewed, issue_operator};
 use quorate_net::tls::Authority;
 use quorate_time::clock;
 use serde::Serialize;
 
-use crate::args::Global;
+use crate::args::{Global, IfNotExists};
 use crate::error::{CliError, Exit};
 use crate::output::{Table, text, time};
 
 /// Manage node and operator certificates
 #[derive(Debug, clap::Args)]
+#[command(after_help = "  quorate certificates renew --authority cluster/authority cluster/node-1
+  quorate certificates operator --authority authority --cluster-file cluster.toml --out operator-2")]
 pub(crate) struct Args {
     #[command(subcommand)]
     command: Command,
@@ -32,7 +35,7 @@ The CA key must not be stored on any node. Run this command on the machine that 
 copy each node's tls/ directory to that node. A running node loads the new certificates within 30
 seconds, or immediately on SIGHUP, without a restart.
 
-  quorate certificates renew --authority cluster/authority cluster/node-1 cluster/node-2 cluster/operator
+  quorate certificates renew --authority cluster/authority cluster/node-1 cluster/operator
   quorate certificates renew --authority cluster/authority --within 800 cluster/node-1
   quorate certificates renew --authority cluster/authority --host ledger-9.example cluster/node-1")]
     Renew {
@@ -57,7 +60,8 @@ seconds, or immediately on SIGHUP, without a restart.
 The holder of an operator certificate can change the cluster's membership and freeze ledgers. The
 certificate is valid for 825 days.
 
-  quorate certificates operator --authority cluster/authority --cluster-file node-1/cluster.toml --out operator-2")]
+  quorate certificates operator --authority cluster/authority --cluster-file node-1/cluster.toml \\
+    --out operator-2")]
     Operator {
         /// Directory containing authority.crt and authority.key
         #[arg(long, value_name = "DIR")]
@@ -70,6 +74,9 @@ certificate is valid for 825 days.
         /// Output directory for operator.crt and operator.key
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
+
+        #[command(flatten)]
+        if_not_exists: IfNotExists,
     },
 }
 
@@ -100,8 +107,15 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             let within = Duration::from_secs(within.saturating_mul(24 * 60 * 60));
             renew(global, &Renewal { authority: &authority, within, hosts, now: clock::now() }, folders)
         }
-        Command::Operator { authority, cluster_file, out } => {
+        Command::Operator { authority, cluster_file, out, if_not_exists } => {
             let authority = Authority::load(authority).map_err(wrong)?;
+            if if_not_exists.is_set()
+                && let Some(found) = find_operator(&authority, cluster_file, out)?
+            {
+                IfNotExists::report_unchanged(global.output(), found.file.display());
+                let document = Document { certificates: vec![certificate(found)] };
+                return global.output().result("certificates", &document, table);
+            }
             let made = issue_operator(&authority, cluster_file, out, clock::now()).map_err(wrong)?;
             global.output().hint(&format!(
                 "if the cluster is hardened, an administrator must list this certificate: `quorate hardening add-key {}`",
@@ -110,6 +124,17 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             global.output().result("certificates", &Document { certificates: vec![certificate(made)] }, table)
         }
     }
+}
+
+fn find_operator(
+    authority: &Authority,
+    cluster_file: &Path,
+    out: &Path,
+) -> Result<Option<Renewed>, CliError> {
+    existing::operator(authority, cluster_file, out, clock::now()).map_err(|difference| {
+        let next = "`quorate certificates renew` replaces an expired certificate; otherwise choose another directory";
+        IfNotExists::mismatch(out.display(), difference, next)
+    })
 }
 
 fn quoted(path: &Path) -> String {

@@ -25,19 +25,19 @@ your trust policy. The console reads with your permissions and cannot write. Its
 secret, so do not share it. Press Ctrl-C to stop. To show what an advisory affects, the console
 updates the local copy of the ledger that `quorate impact` uses.
 
-With --export, the page and your policy are written to a single file that you can host on your site,
+With --out, the page and your policy are written to a single file that you can host on your site,
 or sign and distribute. That file contains no secret and can read only public data.
 
   quorate console
   quorate console --context prod --ledger builds
-  quorate console --export verify.html --relay https://ledger.example/console/")]
+  quorate console --out verify.html --relay https://ledger.example/console/")]
 pub(crate) struct Args {
     /// Port to listen on at 127.0.0.1 [default: any free port]
     #[arg(long, value_name = "PORT", conflicts_with = "export")]
     port: Option<u16>,
 
     /// Write the page to this file instead of serving it
-    #[arg(long, value_name = "FILE")]
+    #[arg(long = "out", alias = "export", value_name = "FILE")]
     export: Option<PathBuf>,
 
     /// URL of the node console through which the exported page reads [default: none, so the page only verifies receipts]

@@ -8,7 +8,7 @@ use quorate_context::{Context, Contexts, contexts_file};
 use quorate_core::hash::{Hash, ParseHashError};
 use serde::Serialize;
 
-use crate::args::Global;
+use crate::args::{Global, IfNotExists};
 use crate::error::{CliError, Exit};
 use crate::output::{Output, Table};
 use crate::process::block_on;
@@ -24,7 +24,11 @@ another cluster, the context's client certificate and policies are not used.
   quorate context add prod --endpoints https://ledger-1.example:7400,https://ledger-2.example:7400 \\
     --policy client/default.policy,client/_system.policy --cacert client/authority.crt
   quorate context use prod
-  quorate context add packages --from https://downloads.example/packages.json --fingerprint HEX")]
+  quorate context list
+  quorate context show
+  quorate context remove prod
+  quorate context add packages --from https://downloads.example/packages.json \\
+    --fingerprint \"$FINGERPRINT\"")]
 pub(crate) struct Args {
     #[command(subcommand)]
     command: Command,
@@ -45,6 +49,8 @@ enum Command {
         /// Fingerprint that the public ledger's trust policy must have
         #[arg(long, value_name = "HEX", requires = "from", value_parser = parse_fingerprint)]
         fingerprint: Option<Hash>,
+        #[command(flatten)]
+        if_not_exists: IfNotExists,
     },
     /// Remove a context, keeping the files that it refers to
     Remove {
@@ -115,14 +121,20 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let mut contexts = Contexts::load(&path)?;
     match &args.command {
         Command::List | Command::Show { .. } => {}
-        Command::Add { name, from, fingerprint } => {
+        Command::Add { name, from, fingerprint, if_not_exists } => {
             let context = match from.as_deref().zip(fingerprint.as_ref()) {
                 Some((from, fingerprint)) => public(global, from, fingerprint, &path)?,
                 None => checked(global)?,
             };
+            let before = contexts.contexts.get(name).cloned();
+            // This refuses a context that exists with other settings.
             contexts.add(name, context)?;
-            contexts.save(&path)?;
-            say_default(output, &contexts, name);
+            if if_not_exists.is_set() && before.as_ref() == contexts.contexts.get(name) {
+                IfNotExists::report_unchanged(output, format_args!("context {name}"));
+            } else {
+                contexts.save(&path)?;
+                say_default(output, &contexts, name);
+            }
         }
         Command::Remove { name } => {
             contexts.remove(name)?;

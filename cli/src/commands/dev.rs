@@ -53,7 +53,7 @@ Press Ctrl-C to stop the cluster, and run the same command to resume it. A node 
 restarted after a short delay. A node that is shut down gracefully (`kill PID`) stays stopped.
 
   quorate dev
-  quorate dev --dir /tmp/try --fresh     starts from scratch in another directory")]
+  quorate dev --dir /tmp/try --fresh     # starts from scratch in another directory")]
 pub(crate) struct Args {
     /// Number of nodes in a new cluster [default: 3]
     #[arg(long, value_name = "N")]

@@ -14,10 +14,10 @@ use crate::error::{CliError, Exit};
 use crate::output::text;
 use crate::session::{Session, with_archives};
 
-/// Permanently destroy the value of one revision of a key, or many values (requires the eraser role)
+/// Permanently destroy one value of a key, or many values (requires the eraser role)
 #[derive(Debug, clap::Args)]
 #[command(override_usage = "quorate erase [OPTIONS] <KEY> --revision <REVISION>
-       quorate erase [OPTIONS] <--prefix <PREFIX>|--older-than <TIME>|--from <FILE>>...")]
+       quorate erase [OPTIONS] <--prefix <PREFIX>|--older-than <TIME>|--file <FILE>>...")]
 #[command(after_help = "\
 Every node removes the value, its attributes and the salt of its digest from its database, snapshot
 and log. The key, revision, timestamps, length and digest remain, and all proofs and receipts stay
@@ -32,12 +32,12 @@ docs/operations/erasure.md).
   quorate erase person/4711 --revision 2
   quorate erase person/4711 --revision 2 --i-understand person/4711    # no confirmation prompt
 
-With --prefix, --older-than or --from, the command erases every value that meets all the given
+With --prefix, --older-than or --file, the command erases every value that meets all the given
 conditions. It shows a count and asks once. If it is interrupted, repeat it. Selecting by prefix or
 age also requires the auditor or reader role (see docs/operations/retention.md).
 
   quorate erase --prefix person/4711/ --dry-run
-  quorate erase --from values.csv
+  quorate erase --file values.csv
   quorate erase --prefix events/ --older-than 365d --i-understand default --max 100000
 
 In a trail, the command covers all ledgers, and rewrites the archives of those that were dropped. It

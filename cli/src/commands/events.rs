@@ -23,7 +23,7 @@ proven to be complete. With -o json, each event is printed on one line, with its
 If the ledger starts a trail, all of its ledgers are read, and dropped ones from their archives.
 
   quorate events --stream app
-  quorate events --stream app --from 7d
+  quorate events --stream app --since 7d
   quorate events --stream app --raw --follow | jq .user")]
 pub(crate) struct Args {
     /// Stream to read
@@ -31,7 +31,7 @@ pub(crate) struct Args {
     stream: EventStream,
 
     /// Log index or commit time to start at: 17, 2026-12-01, 2026-12-01T09:30:00+01:00, or 7d for seven days ago
-    #[arg(long, value_name = "INDEX|TIME", default_value = "0", value_parser = Position::parse_first)]
+    #[arg(long = "since", alias = "from", value_name = "INDEX|TIME", default_value = "0", value_parser = Position::parse_first)]
     from: Position,
 
     /// Start after the event with this key

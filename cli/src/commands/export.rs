@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use quorate_range::{End, Format, Summary};
 use tempfile::NamedTempFile;
 
-use crate::args::{ArchiveArgs, Global, TimeRangeArgs, TrailArgs};
+use crate::args::{ArchiveArgs, Global, RowFormat, TimeRangeArgs, TrailArgs};
 use crate::error::{CliError, Exit};
 use crate::membership;
 use crate::output::range::{self, Document};
@@ -30,12 +30,12 @@ pub(crate) struct Args {
     #[command(flatten)]
     times: TimeRangeArgs,
 
-    /// File for the rows
+    /// File for the rows: JSON lines if its name ends with .jsonl, .ndjson or .json, and otherwise CSV; -o csv or -o jsonl overrides that
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
 
-    /// Format of the rows [default: jsonl if FILE ends with .jsonl, .ndjson or .json, otherwise csv]
-    #[arg(long, value_name = "FORMAT")]
+    /// The earlier spelling of --output csv and jsonl, which it overrides
+    #[arg(long, hide = true, value_name = "FORMAT")]
     format: Option<RowFormat>,
 
     /// File for the proof [default: FILE.proof]
@@ -53,16 +53,10 @@ pub(crate) struct Args {
     archive: ArchiveArgs,
 }
 
-#[derive(Debug, Clone, Copy, clap::ValueEnum)]
-enum RowFormat {
-    Csv,
-    Jsonl,
-}
-
 impl Args {
-    fn format(&self) -> Format {
+    fn format(&self, global: &Global) -> Format {
         let extension = self.out.extension().unwrap_or_default().to_ascii_lowercase();
-        match self.format {
+        match self.format.or(global.output.rows()) {
             Some(RowFormat::Jsonl) => Format::JsonLines,
             None if ["jsonl", "ndjson", "json"].iter().any(|json| extension == *json) => Format::JsonLines,
             Some(RowFormat::Csv) | None => Format::Csv,
@@ -90,7 +84,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         };
         let writers = (BufWriter::new(files.0.file.as_file()), BufWriter::new(files.1.file.as_file()));
         let exported = tokio::select! {
-            exported = Box::pin(quorate_range::export_trail(&trail, times, args.format(), writers, progress)) => {
+            exported = Box::pin(quorate_range::export_trail(&trail, times, args.format(global), writers, progress)) => {
                 exported.map_err(CliError::from)
             }
             signal = stop.received() => Err(CliError::other(format!("stopped by {signal}; no file was written"))),

@@ -16,7 +16,10 @@ use crate::gate::{BreakGlassArgs, Checks, with_session};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 The packages quorate-apt and quorate-dnf call these commands (docs/packages.md). Each file must pass
-the gate policy of its repository. To check other artifacts, use `quorate authenticate --gate`.")]
+the gate policy of its repository. To check other artifacts, use `quorate authenticate --gate`.
+
+  quorate gate apt --repositories repositories.toml < transaction.txt
+  quorate gate packages --repositories repositories.toml < transaction.json")]
 pub(crate) struct Args {
     #[command(subcommand)]
     command: Command,

@@ -19,7 +19,7 @@ use crate::process::{StopSignal, block_on, raise_open_file_limit};
 use crate::renewal::stay_logged_in;
 use crate::session::trusting_builder;
 
-/// Serve a transparency log for cosign, a JSON API, the console and Kubernetes admission control
+/// Serve a log for cosign, a JSON API, the console and Kubernetes admission control
 #[derive(Debug, clap::Args)]
 #[command(
     group = clap::ArgGroup::new("interfaces").required(true).multiple(true),

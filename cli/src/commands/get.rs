@@ -23,9 +23,9 @@ Prints the value to stdout and the verification summary to stderr. If the key ha
 absence is proven and the exit code is 4.
 
   quorate get greeting
-  quorate get greeting --at 17                  the value as of log index 17
-  quorate get greeting --at 2026-03-31          the value at the end of that day
-  quorate get greeting --receipt g.tlog-proof   saves a file that proves it offline")]
+  quorate get greeting --at 17                  # the value as of log index 17
+  quorate get greeting --at 2026-03-31          # the value at the end of that day
+  quorate get greeting --receipt g.tlog-proof   # saves a file that proves it offline")]
 pub(crate) struct Args {
     #[command(flatten)]
     key: KeyArgs,

@@ -28,6 +28,10 @@ A KEY is a key ID, a unique prefix of one, or a certificate file. See docs/opera
 
   quorate hardening enable --recovery-dir recovery
   quorate hardening add-key operator-2/operator.crt
+  quorate hardening show
+  quorate hardening remove-key 3f9a01bc
+  quorate hardening rotate-recovery-key --recovery-dir recovery-2 \\
+    --cert recovery/recovery.crt --cert-key recovery/recovery.key
   quorate hardening require-signatures 'release-*'")]
 pub(crate) struct Args {
     #[command(subcommand)]
@@ -67,7 +71,7 @@ enum Command {
         #[arg(value_name = "LEDGER")]
         name: String,
         /// Accept unsigned writes again
-        #[arg(long)]
+        #[arg(long = "undo", alias = "off")]
         off: bool,
     },
 }

@@ -3,7 +3,7 @@
 use quorate_mirror::{Cell, Mirror, Snapshot, Subject};
 
 use super::sql::csv_line;
-use crate::args::Global;
+use crate::args::{Global, RowFormat};
 use crate::copy::{self, LocalCopy};
 use crate::error::{CliError, Exit};
 use crate::output::impact::{Document, table};
@@ -13,7 +13,7 @@ use crate::session::{Session, online};
 pub(super) mod near;
 mod pods;
 
-/// List the artifacts that untrusts and advisories affect, with the path to each component
+/// List the artifacts that untrusts and advisories affect, and by which components
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Without a subject, lists what is affected by any untrust or advisory that is in force. A subject does
@@ -26,27 +26,22 @@ with code 0 whether or not anything is affected, and with code 4 for an unknown 
 
   quorate impact
   quorate impact 'pkg:maven/org.apache.logging.log4j/log4j-core@>=2.0,<2.15'
-  quorate impact MAL-2026-1 --format csv > affected.csv
+  quorate impact MAL-2026-1 -o csv > affected.csv
   quorate impact --admission https://admission.example:8443")]
 pub(crate) struct Args {
     /// A package URL with a version or a range, a SHA-256 digest, or the ID of an advisory
     #[arg(value_name = "SUBJECT")]
     subjects: Vec<String>,
 
-    /// Print only the rows, as CSV; overrides --output
-    #[arg(long, value_name = "FORMAT")]
-    format: Option<RowFormat>,
+    /// The earlier spelling of --output csv, which it overrides
+    #[arg(long, hide = true, value_name = "FORMAT", value_parser = ["csv"])]
+    format: Option<String>,
 
     #[command(flatten)]
     gateway: pods::Gateway,
 
     #[command(flatten)]
     copy: LocalCopy,
-}
-
-#[derive(Debug, Clone, Copy, clap::ValueEnum)]
-enum RowFormat {
-    Csv,
 }
 
 const COLUMNS: [&str; 15] = [
@@ -72,6 +67,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let parse = |text: &String| Subject::parse(text).map_err(|error| CliError::usage(error, next));
     let subjects = args.subjects.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
     let gateway = args.gateway.client(global.timeout)?;
+    let is_csv = args.format.is_some() || global.output.rows() == Some(RowFormat::Csv);
     online(global, async |session| {
         let mirror = Mirror::open(&args.copy.target(session).await?).await?;
         let mut snapshot = copy::snapshot(session, mirror).await?;
@@ -85,14 +81,13 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         if let Some(gateway) = gateway {
             result = gateway.add_pods(&mut document, &subjects).await.map(|()| Exit::Done);
         }
-        match args.format {
-            Some(RowFormat::Csv) => {
-                session.output.text(&csv(&document, snapshot.updated.checkpoint.checkpoint().size.get()))?
-            }
-            None => drop(session.output.result("impact", &document, layout)?),
+        if is_csv {
+            session.output.text(&csv(&document, snapshot.updated.checkpoint.checkpoint().size.get()))?;
+        } else {
+            session.output.result("impact", &document, layout)?;
         }
         document.warn(session.output);
-        if args.format.is_some() {
+        if is_csv {
             session.output.hint(&summary(&document));
         }
         result

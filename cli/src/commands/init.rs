@@ -4,13 +4,14 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use quorate_config::cluster::Cluster;
+use quorate_config::existing;
 use quorate_config::provision::{
     CONFIG_FILE, NodePlan, OPERATOR, Plan, RECOVERY, provision, provision_hardened,
 };
 use quorate_time::clock;
 use serde::Serialize;
 
-use crate::args::{Global, NodesArgs};
+use crate::args::{Global, IfNotExists, NodesArgs};
 use crate::error::{CliError, Exit};
 use crate::output::text::shell_word;
 use crate::process::program;
@@ -52,6 +53,9 @@ pub(crate) struct Args {
     /// Output directory
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
+
+    #[command(flatten)]
+    if_not_exists: IfNotExists,
 }
 
 /// The document `init`.
@@ -98,15 +102,32 @@ struct Node {
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let plan = Plan { open: args.open, ..args.nodes.plan(args.name.clone())? };
+    if args.if_not_exists.is_set()
+        && let Some(cluster) = find_existing(&plan, args)?
+    {
+        global.output().result("init", &document(&args.out, &plan, &cluster), summary)?;
+        IfNotExists::report_unchanged(global.output(), format_args!("cluster {}", args.name));
+        return Ok(Exit::Done);
+    }
     let provision = if args.hardened { provision_hardened } else { provision };
     // A second run would refuse a half-written directory.
     let cluster = uninterrupted(|| provision(&plan, &args.out, clock::now()))?
         .map_err(|error| CliError::usage(error, "`quorate init --help` shows an example"))?;
     let document = document(&args.out, &plan, &cluster);
     global.output().result("init", &document, |document| {
-        let Document { name, cluster, out, .. } = document;
-        format!("cluster {name} ({cluster}) in {out}\n\n{}", steps(document, &program()))
+        format!("{}\n{}", summary(document), steps(document, &program()))
     })
+}
+
+fn find_existing(plan: &Plan, args: &Args) -> Result<Option<Cluster>, CliError> {
+    existing::cluster(plan, &args.out, args.hardened).map_err(|difference| {
+        let next = "give the options with which it was created, or choose another directory";
+        IfNotExists::mismatch(format_args!("a cluster in {}", args.out.display()), difference, next)
+    })
+}
+
+fn summary(Document { name, cluster, out, .. }: &Document) -> String {
+    format!("cluster {name} ({cluster}) in {out}\n")
 }
 
 /// What to do with the files of a cluster that was made, for people.

@@ -1,11 +1,11 @@
 //! `quorate ledger`: creates, lists, freezes, archives and drops ledgers.
 
 use clap::Subcommand;
-use quorate_client::LedgerInfo;
+use quorate_client::{Error, LedgerInfo};
 use quorate_trail::{names, rotation_of};
 use serde::Serialize;
 
-use crate::args::Global;
+use crate::args::{Global, IfNotExists};
 use crate::error::{CliError, Exit};
 use crate::output::{Table, text};
 use crate::session::{Session, online};
@@ -15,6 +15,11 @@ mod drop;
 
 /// Create, list, freeze, archive and drop ledgers
 #[derive(Debug, clap::Args)]
+#[command(after_help = "  quorate ledger create builds
+  quorate ledger create builds --if-not-exists  # in a script that may run again
+  quorate ledger list
+  quorate ledger show builds
+  quorate ledger thaw builds")]
 pub(crate) struct Args {
     #[command(subcommand)]
     command: Command,
@@ -27,6 +32,8 @@ enum Command {
         /// Name of the ledger: up to 64 lowercase letters, digits, dots, hyphens and underscores
         #[arg(value_name = "NAME")]
         name: String,
+        #[command(flatten)]
+        if_not_exists: IfNotExists,
     },
     /// List the ledgers in the cluster
     List,
@@ -59,8 +66,8 @@ checkpoint and tiles follow c2sp.org/tlog-tiles, so any static web server can se
 store is configured as for `quorate backup create`.
 
   quorate ledger freeze builds-2025
-  quorate ledger archive builds-2025 --to /archive/builds-2025
-  quorate ledger archive builds-2025 --to s3://archives/builds-2025
+  quorate ledger archive builds-2025 --out /archive/builds-2025
+  quorate ledger archive builds-2025 --out s3://archives/builds-2025
   quorate ledger verify /archive/builds-2025 --policy default.policy")]
     Archive(archive::Args),
     /// Delete an archived ledger from the nodes for good (requires the administrator role)
@@ -98,7 +105,7 @@ struct Change {
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     reason: String,
     /// Proceed only if the freeze state still has this revision (see `ledger show`), to guard against concurrent changes
-    #[arg(long, value_name = "REVISION")]
+    #[arg(long = "if-revision", alias = "expect-revision", value_name = "REVISION")]
     expect_revision: Option<u64>,
 }
 
@@ -167,14 +174,17 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
 async fn carry_out(session: &Session, command: &Command) -> Result<Exit, CliError> {
     let client = &session.client;
     let (ledgers, done) = match command {
-        Command::Create { name } => {
-            (vec![client.create_ledger(name).await?], format!("created; use it with --ledger {name}"))
-        }
+        Command::Create { name, if_not_exists } => match client.create_ledger(name).await {
+            Err(Error::Rejected(why)) if why.reason == "ledger_exists" && if_not_exists.is_set() => {
+                (vec![existing(session, name).await?], String::new())
+            }
+            created => (vec![created?], format!("created; use it with --ledger {name}")),
+        },
         Command::Show { name } => (vec![session.client.ledger_info(name).await?], String::new()),
         Command::Freeze(Change { name, reason, expect_revision }) => {
             let frozen = client.admin().freeze(name, reason, *expect_revision).await?;
             let size = frozen.size;
-            let done = format!("frozen at size {size}; `quorate ledger archive {name} --to DIR` exports it");
+            let done = format!("frozen at size {size}; `quorate ledger archive {name} --out DIR` exports it");
             (vec![session.client.ledger_info(name).await?], done)
         }
         Command::Thaw(Change { name, reason, expect_revision }) => {
@@ -197,6 +207,27 @@ async fn carry_out(session: &Session, command: &Command) -> Result<Exit, CliErro
         );
     }
     Ok(Exit::Done)
+}
+
+/// A ledger that rejects writes cannot stand in for a new one.
+async fn existing(session: &Session, name: &str) -> Result<LedgerInfo, CliError> {
+    let ledger = session.client.ledger_info(name).await?;
+    let subject = format!("ledger {name}");
+    if ledger.archive.is_some() {
+        return Err(IfNotExists::mismatch(
+            subject,
+            "it was dropped",
+            "a name cannot be reused, so choose another",
+        ));
+    }
+    if ledger.is_frozen() {
+        let next = format!(
+            "`quorate ledger show {name}` shows why; if it starts a trail, use `quorate trail create {name}` instead"
+        );
+        return Err(IfNotExists::mismatch(subject, "it is frozen", &next));
+    }
+    IfNotExists::report_unchanged(session.output, subject);
+    Ok(ledger)
 }
 
 /// Readers of a trail have moved past a rotated ledger, and would miss what is written there.

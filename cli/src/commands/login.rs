@@ -65,7 +65,9 @@ enum Method {
 /// Remove the saved API key from the context
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The key itself remains valid. To invalidate it, use `quorate access revoke`.")]
+The key itself remains valid. To invalidate it, use `quorate access revoke`.
+
+  quorate logout --context prod")]
 pub(crate) struct LogoutArgs {}
 
 /// The document `login`.

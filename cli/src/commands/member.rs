@@ -32,8 +32,12 @@ interrupted; run the same command again to resume waiting for it.
   quorate member invite --authority cluster/authority --host ledger-4.example --out invitation
   quorate join --invite invitation --dir node-4           # on ledger-4; then start it
   quorate member add 4 --promote
+  quorate member promote 4
   quorate member replace 3 --by 4
   quorate member remove 3
+  quorate member transfer 2
+  quorate member depose 1
+  quorate member drain 3
   quorate member move --node 2=ledger-2.new.example")]
 pub(crate) struct Args {
     #[command(subcommand)]

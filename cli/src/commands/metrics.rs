@@ -10,7 +10,10 @@ use crate::output::Table;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 This command does not contact a cluster. Each node serves the metric values in Prometheus format at
-/metrics on its HTTP port. To watch a running cluster, use `quorate top`.")]
+/metrics on its HTTP port. To watch a running cluster, use `quorate top`.
+
+  quorate metrics
+  quorate metrics -o json")]
 pub(crate) struct Args {}
 
 /// The document `metrics`.

@@ -52,6 +52,7 @@ pub(crate) mod metrics;
 pub(crate) mod mirror;
 pub(crate) mod notarize;
 pub(crate) mod notary;
+pub(crate) mod options;
 pub(crate) mod plan;
 pub(crate) mod policy;
 pub(crate) mod put;

@@ -13,6 +13,8 @@ use crate::session::{Session, online};
 
 /// Configure and migrate a ledger that holds artifacts
 #[derive(Debug, clap::Args)]
+#[command(after_help = "  quorate notary settings --ledger builds --retrust explicit
+  quorate notary migrate --ledger builds --dry-run")]
 pub(crate) struct Args {
     #[command(subcommand)]
     command: Command,

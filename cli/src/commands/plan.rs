@@ -18,7 +18,7 @@ grows over time. Use --days to set how long the disks must last. The notes say w
 ledgers, and when to start another cluster.
 
   quorate plan --entries-per-second 200 --value-bytes 1024 --days 365
-  quorate plan --entries-per-second 20 --value-bytes 300 --days 1825 --nodes 5 --keys 1000000 -o json")]
+  quorate plan --entries-per-second 20 --value-bytes 300 --days 1825 --nodes 5 --keys 1000000")]
 pub(crate) struct Args {
     /// Average number of entries written per second
     #[arg(long, value_name = "N")]

@@ -10,7 +10,7 @@ use quorate_context::policy_files;
 use quorate_core::policy::PolicyFileError;
 use serde::Serialize;
 
-use crate::args::Global;
+use crate::args::{Global, IfNotExists};
 use crate::error::{CliError, Exit};
 use crate::output::{Table, text};
 use crate::session::online;
@@ -22,6 +22,8 @@ mod trail;
 
 /// Show or export the trust policy
 #[derive(Debug, clap::Args)]
+#[command(after_help = "  quorate policy show
+  quorate policy export --ledger builds --out builds.policy")]
 pub(crate) struct Args {
     #[command(subcommand)]
     command: Command,
@@ -36,6 +38,8 @@ enum Command {
 If the current policy does not list the ledger, the log's key is read from the registry in the
 _system ledger and verified. The recipient of the file should confirm its fingerprint over a
 separate channel, such as by phone.
+
+--if-not-exists implies --follow, and fails if the policy in the file is no longer the current one.
 
   quorate policy export --out default.policy
   quorate policy export --ledger builds --out builds.policy
@@ -57,6 +61,9 @@ separate channel, such as by phone.
         /// Export the policy of the ledger's whole trail, which an auditor needs for its ranges
         #[arg(long)]
         trail: bool,
+
+        #[command(flatten)]
+        if_not_exists: IfNotExists,
     },
     /// Save the proofs of membership changes beside receipts, ranges or archives that were already issued
     #[command(after_help = "\
@@ -86,6 +93,9 @@ which is secret. Put it on any web server, and publish the command that this pri
         /// Keep the policy in the existing file, so that its fingerprint stays valid after nodes are replaced
         #[arg(long)]
         keep_policy: bool,
+
+        #[command(flatten)]
+        if_not_exists: IfNotExists,
     },
 }
 
@@ -129,21 +139,30 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     match &args.command {
         Command::Show => show(global, &files, &policy),
         Command::Membership { paths } => membership::run(global, paths),
-        Command::Publish { out, keep_policy } => publish::run(global, out, *keep_policy),
-        Command::Export { out, follow, accept_weaker, trail } => {
+        Command::Publish { out, keep_policy, if_not_exists } => {
+            publish::run(global, out, *keep_policy, *if_not_exists)
+        }
+        Command::Export { out: None, if_not_exists, .. } if if_not_exists.is_set() => {
+            Err(CliError::usage("--if-not-exists needs a file to check", "add --out FILE"))
+        }
+        Command::Export { out, follow, accept_weaker, trail, if_not_exists } => {
+            let follow = *follow || if_not_exists.is_set();
+            let export = |policy| export(global, policy, out.as_deref(), *if_not_exists);
             match policy_files::for_ledger(&policy, ledger) {
-                Some(policy) if !follow && !trail => export(global, policy, out.as_deref()),
+                Some(policy) if !follow && !trail => export(policy),
                 _ => online(global, async |session| {
                     let policy = match follow {
-                        true => follow::current_policy(global, session, *accept_weaker).await?,
+                        true => {
+                            follow::current_policy(global, session, *accept_weaker, *if_not_exists).await?
+                        }
                         false => Policy::clone(&*session.ledger.policy().await?),
                     };
                     if *trail {
-                        return export(global, Ok(trail::policy(session, &policy).await?), out.as_deref());
+                        return export(Ok(trail::policy(session, &policy).await?));
                     }
                     let policy = policy_files::for_ledger(&policy, ledger)
                         .ok_or_else(|| CliError::other("the policy of the ledger does not list its log"))?;
-                    export(global, policy, out.as_deref())
+                    export(policy)
                 }),
             }
         }
@@ -154,10 +173,17 @@ fn export(
     global: &Global,
     policy: Result<Policy, PolicyFileError>,
     out: Option<&Path>,
+    if_not_exists: IfNotExists,
 ) -> Result<Exit, CliError> {
     let policy = policy.map_err(CliError::other)?;
     if let Some(path) = out {
-        write_atomically(path, &policy.to_bytes())?;
+        let next =
+            "to replace it, use --follow instead of --if-not-exists, and give the new file to its users";
+        if if_not_exists.finds_text(path, &policy.to_string(), next)? {
+            IfNotExists::report_unchanged(global.output(), path.display());
+        } else {
+            write_atomically(path, &policy.to_bytes())?;
+        }
     }
     let document = Exported {
         ledger: global.ledger_name()?.to_string(),

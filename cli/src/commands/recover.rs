@@ -35,11 +35,11 @@ The survivors' directories are not modified. The command refuses to run if a sur
 if a majority of the cluster still responds. Keep the old directories, and never start the old nodes
 again. docs/operations/quorum-loss.md explains each step.
 
-  quorate recover --from node-1/quorate.toml --out recovered --i-understand ledger.example/prod \\
+  quorate recover --config node-1/quorate.toml --out recovered --i-understand ledger.example/prod \\
     --node 1=ledger-1.example --node 2=ledger-4.example --node 3=ledger-5.example")]
 pub(crate) struct Args {
     /// Configuration file of a surviving node, in its node directory; repeat for every survivor
-    #[arg(long = "from", value_name = "FILE", required = true)]
+    #[arg(long = "config", alias = "from", value_name = "FILE", required = true)]
     survivors: Vec<PathBuf>,
 
     /// Output directory for the new cluster; must be empty or not exist
@@ -75,7 +75,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let survivors = args.survivors.iter().map(|path| Survivor::open(path)).collect::<Result<Vec<_>, _>>();
     let survivors = survivors.map_err(refused)?;
     let Some(first) = survivors.first() else {
-        return Err(CliError::usage("no survivor is given", "--from names the quorate.toml of each"));
+        return Err(CliError::usage("no survivor is given", "--config names the quorate.toml of each"));
     };
     let name = first.cluster.origin.name().to_owned();
     confirm_loss(args.i_understand.as_deref(), &name)?;

@@ -24,6 +24,10 @@ const OTHER_FORMS: [&str; 4] = ["artifact", "document", "erased", "transaction"]
 /// Retract a wrong SBOM, or everything that a stolen key recorded
 #[derive(Debug, clap::Args)]
 #[command(group = ArgGroup::new("what").required(true).args(["document", "erased", "author", "transaction"]))]
+#[command(override_usage = "\
+quorate retract [OPTIONS] <ARTIFACT> <--document <SHA256>...|--erased>
+       quorate retract [OPTIONS] --author <PRINCIPAL> --since <TIME>
+       quorate retract [OPTIONS] --transaction <INDEX|TIME>")]
 #[command(after_help = "\
 SBOMs, attestations and aliases count against an artifact until they are retracted. A retraction is
 a recorded decision, and removes nothing from the history. It needs the role notary or administrator.
@@ -37,7 +41,7 @@ or overwritten with something unreadable, no artifact is trusted, because it may
 approval; the verdicts then name its index. Retract that transaction, and then repeat the retraction
 that it held, if there was one.
 
-  quorate retract release.tar.gz --document SHA256 --reason 'describes another build'
+  quorate retract release.tar.gz --document \"$SHA256\" --reason 'describes another build'
   quorate retract release.tar.gz --erased
   quorate retract --author ci --since 2026-12-01T09:30:00Z --dry-run
   quorate retract --transaction 4711")]

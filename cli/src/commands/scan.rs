@@ -21,8 +21,8 @@ expired keys are not shown.
 
   quorate scan --prefix builds/
   quorate scan --first a --end b --reverse --limit 10
-  quorate scan --at 17                          as of log index 17
-  quorate scan --at 7d                          as of seven days ago")]
+  quorate scan --at 17                          # as of log index 17
+  quorate scan --at 7d                          # as of seven days ago")]
 pub(crate) struct Args {
     /// List only keys with this prefix
     #[arg(long, value_name = "PREFIX", conflicts_with_all = ["first", "end"])]

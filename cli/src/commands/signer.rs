@@ -7,7 +7,7 @@ use quorate_pkcs11::{Event, ServeError, Token, TokenConfig, TokenError};
 use quorate_runtime::abort;
 use serde::Serialize;
 
-use crate::args::Global;
+use crate::args::{Global, IfNotExists};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::process::{StopSignal, block_on};
@@ -18,10 +18,12 @@ use crate::process::{StopSignal, block_on};
 The node never sees the key or the PIN. It requests each signature over a socket, using the
 ssh-agent protocol. The token must support Ed25519. docs/operations/signer.md explains each step.
 
-  export QUORATE_PKCS11_MODULE=/usr/lib/softhsm/libsofthsm2.so QUORATE_PKCS11_TOKEN=quorate
-  export QUORATE_PKCS11_PIN_FILE=pin
-  quorate signer import node-1/keys/cosigner.key > node-1/keys/cosigner.pub
-  quorate signer serve --socket /run/quorate-signer/socket")]
+  quorate signer generate --module libsofthsm2.so --token quorate --pin-file pin
+  quorate signer import node-1/keys/cosigner.key --module libsofthsm2.so --token quorate \\
+    --pin-file pin > node-1/keys/cosigner.pub
+  quorate signer public-key --module libsofthsm2.so --token quorate --pin-file pin
+  quorate signer serve --socket /run/quorate-signer/socket --module libsofthsm2.so \\
+    --token quorate --pin-file pin")]
 pub(crate) struct Args {
     #[command(subcommand)]
     command: Command,
@@ -30,7 +32,12 @@ pub(crate) struct Args {
 #[derive(Debug, clap::Subcommand)]
 enum Command {
     /// Generate a key in the token for a node that will join, and print its public key
-    Generate(TokenArgs),
+    Generate {
+        #[command(flatten)]
+        token: TokenArgs,
+        #[command(flatten)]
+        if_not_exists: IfNotExists,
+    },
     /// Copy a node's key into the token, and print its public key
     Import {
         /// The node's cosigner.key file, which is not modified
@@ -41,6 +48,10 @@ enum Command {
     /// Print the public key of the key in the token
     PublicKey(TokenArgs),
     /// Serve signing requests from a node until SIGINT or SIGTERM
+    #[command(
+        override_usage = "quorate signer serve [OPTIONS] --socket <PATH> --module <FILE> --token <LABEL>
+           --pin-file <FILE>"
+    )]
     Serve {
         /// Socket to create; the current user and its group can use it to sign any data
         #[arg(long, value_name = "PATH")]
@@ -89,10 +100,18 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let (key, next) = match &args.command {
         Command::Serve { socket, token } => return block_on(serve(socket, token.config(), output)),
         Command::PublicKey(token) => (Token::open(&token.config())?.key()?, None),
-        Command::Generate(token) => {
+        Command::Generate { token, if_not_exists } => {
             let next =
-                "next: `quorate signer serve`, then `quorate join` with --cosigner-agent and --cosigner_key";
-            (Token::open(&token.config())?.generate()?, Some(next))
+                "next: `quorate signer serve`, then `quorate join` with --cosigner-agent and --cosigner-key";
+            match Token::open(&token.config())?.generate() {
+                Err(TokenError::Exists(label)) if if_not_exists.is_set() => {
+                    // This makes a trial signature, and fails unless the label names one Ed25519 key pair.
+                    let key = Token::open(&token.config())?.key()?;
+                    IfNotExists::report_unchanged(output, format_args!("the key {label:?}"));
+                    (key, None)
+                }
+                generated => (generated?, Some(next)),
+            }
         }
         Command::Import { file, token } => {
             let seed = read_seed(file)

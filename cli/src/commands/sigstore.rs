@@ -19,7 +19,12 @@ with their own Sigstore instance, use `allow --trusted-root`, which needs no log
   quorate sigstore create --url https://log.example.org --out sigstore/
   quorate sigstore allow release --key cosign.pub
   quorate sigstore search release.tar.gz
-  quorate sigstore untrust --key release --since 2026-12-01")]
+  quorate sigstore signers
+  quorate sigstore untrust --key release --since 2026-12-01
+  quorate sigstore retrust --key release
+  quorate sigstore remove release
+  quorate sigstore check checkpoint.txt
+  quorate sigstore rotate-log --out sigstore/")]
 pub(crate) struct Args {
     #[command(subcommand)]
     command: Command,

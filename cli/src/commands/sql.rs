@@ -6,9 +6,8 @@ use std::io::Read as _;
 
 use quorate_mirror::{Error, Mirror, Source, Target, Verified};
 
-use self::results::RowFormat;
 pub(super) use self::results::csv_line;
-use crate::args::{ArchiveArgs, Global};
+use crate::args::{ArchiveArgs, Global, RowFormat};
 use crate::copy::{self, LocalCopy, SourceArgs};
 use crate::error::{CliError, Exit};
 use crate::output::text;
@@ -31,7 +30,7 @@ the column ledger (docs/sql.md lists all of them):
 
   quorate sql \"SELECT time, value FROM events WHERE CAST(json ->> 'user' AS TEXT) = ?\" --param alice
   quorate sql \"CREATE INDEX by_user ON operations (CAST(json ->> 'user' AS TEXT), time)\"
-  quorate sql --format csv 'SELECT * FROM current_values' > values.csv
+  quorate sql -o csv 'SELECT * FROM current_values' > values.csv
   quorate sql --verify")]
 pub(crate) struct Args {
     /// A query in SQLite's dialect, CREATE INDEX or DROP INDEX; - reads it from stdin
@@ -42,8 +41,8 @@ pub(crate) struct Args {
     #[arg(long = "param", value_name = "TEXT", requires = "statement", allow_hyphen_values = true)]
     parameters: Vec<String>,
 
-    /// Print only the rows, as CSV or as JSON lines; overrides --output
-    #[arg(long, value_name = "FORMAT", requires = "statement")]
+    /// The earlier spelling of --output csv and jsonl, which it overrides
+    #[arg(long, hide = true, value_name = "FORMAT", requires = "statement")]
     format: Option<RowFormat>,
 
     /// Recompute the whole copy first, to show that no row was changed, added or removed
@@ -62,6 +61,13 @@ pub(crate) struct Args {
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let statement = args.statement.as_deref().map(read_statement).transpose()?;
+    let format = args.format.or(global.output.rows());
+    if format.is_some() && statement.is_none() {
+        return Err(CliError::usage(
+            format!("--output {} prints the rows of a query, but no query was given", global.output.name()),
+            "give a query, or use another output format",
+        ));
+    }
     copy::require_cluster(&args.archives)?;
     reading(global, &args.archives, async |session| {
         let mut source = args.source.open(session).await?;
@@ -82,7 +88,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         let not_json = snapshot.events_not_json().await?;
         let updated = &snapshot.updated;
         let count = snapshot.query(statement, &args.parameters, |columns, rows| {
-            results::print(session, args.format, updated, not_json, &columns, rows)
+            results::print(session, format, updated, not_json, &columns, rows)
         })??;
         if !args.verify {
             copy::warn_of_late_start(session, &updated.coverage);

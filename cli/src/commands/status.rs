@@ -30,7 +30,10 @@ use replica::{KeptEvidence, Replica};
 #[command(after_help = "\
 Exits with code 0 if a majority of the replicas are healthy, follow the same leader and have the
 same history. Exits with code 3 if there is no such majority, or 10 if the replicas' histories
-differ.")]
+differ.
+
+  quorate status
+  quorate status --ledger builds -o json")]
 pub(crate) struct Args {}
 
 /// The document `status`. What the replicas report is unverified; `proven_log_root` and `distrust` are verified.

@@ -2,7 +2,7 @@
 
 use clap::Subcommand;
 
-use crate::args::Global;
+use crate::args::{Global, IfNotExists};
 use crate::error::{CliError, Exit};
 use crate::session::online;
 
@@ -19,6 +19,7 @@ A trail is one name for a sequence of ledgers. append, events, sql, mirror, expo
 gateway take that name as --ledger, and follow every rotation. See docs/trails.md.
 
   quorate trail create audit
+  quorate trail rotate audit
   quorate trail maintain audit --every month --keep 90d --archive-to /archive
   quorate trail show audit
   quorate trail verify audit")]
@@ -33,8 +34,14 @@ enum Command {
     #[command(after_help = "\
 Creates the ledger NAME and the control ledger NAME.trail where they are missing, and extends the
 roles and the signature requirement of NAME to the later ledgers, NAME.trail.000002 and so on. The
-command lists what it changed, and can be repeated.")]
-    Create(Name),
+command lists what it changed, and can be repeated with or without --if-not-exists. It completes
+a trail that lacks any of this.")]
+    Create {
+        #[command(flatten)]
+        trail: Name,
+        #[command(flatten)]
+        if_not_exists: IfNotExists,
+    },
     /// Freeze the current ledger and continue in the next one (requires the administrator role)
     #[command(after_help = "\
 Writers move to the next ledger by themselves. A rotation cannot be undone. If the command is
@@ -80,7 +87,10 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         ));
     }
     match &args.command {
-        Command::Create(Name { name }) => online(global, async |session| create::run(session, name).await),
+        // Creating a trail can always be repeated, and says if it changed nothing.
+        Command::Create { trail: Name { name }, if_not_exists: _ } => {
+            online(global, async |session| create::run(session, name).await)
+        }
         Command::Rotate(args) => online(global, async |session| rotate::run(session, args).await),
         Command::Maintain(args) => maintain::run(global, args),
         Command::Verify(args) => verify::run(global, args),

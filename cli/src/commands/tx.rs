@@ -17,17 +17,17 @@ use crate::session::{Session, reading};
 
 /// Show a transaction
 #[derive(Debug, clap::Args)]
-#[command(after_help = "  quorate tx 17                                 by its log index
-  quorate tx 2026-03-31T12:00Z                  the last one at or before that time
-  quorate tx --request build-4711               by the idempotency key of its request
-  quorate tx 17 --receipt tx.tlog-proof         saves a file that proves it offline")]
+#[command(after_help = "  quorate tx 17                                 # by its log index
+  quorate tx 2026-03-31T12:00Z                  # the last one at or before that time
+  quorate tx --idempotency-key build-4711       # by the idempotency key of its request
+  quorate tx 17 --receipt tx.tlog-proof         # saves a file that proves it offline")]
 pub(crate) struct Args {
     /// Log index of the transaction, or a time for the last transaction at or before it
     #[arg(value_name = "INDEX|TIME", value_parser = Position::parse_last, required_unless_present = "request", conflicts_with = "request")]
     index: Option<Position>,
 
     /// Idempotency key of the request
-    #[arg(long, value_name = "KEY")]
+    #[arg(long = "idempotency-key", alias = "request", value_name = "KEY")]
     request: Option<String>,
 
     /// Author of the request, if it was sent by another principal

@@ -16,17 +16,17 @@ use crate::session::{Session, reading};
 #[command(after_help = "\
 Shows each transaction once, in log order, as soon as a certified checkpoint covers it. The stream
 is proven to be complete, even with --prefix. If a node fails, the command continues with another
-node. With -o json, each transaction is printed on one line, and its `next` field is the --from
+node. With -o json, each transaction is printed on one line, and its `next` field is the --since
 value that resumes after it.
 
-  quorate watch                                 from now on
-  quorate watch --from 0 --prefix builds/       everything so far, then from now on
-  quorate watch --from 1h                       the last hour, then from now on
-  quorate watch --from 0 --limit 10 -o json     the first ten")]
+  quorate watch                                  # from now on
+  quorate watch --since 0 --prefix builds/       # everything so far, then from now on
+  quorate watch --since 1h                       # the last hour, then from now on
+  quorate watch --since 0 --limit 10 -o json     # the first ten")]
 pub(crate) struct Args {
     /// Log index or commit time to start at: 17, 2026-12-01, 2026-12-01T09:30:00+01:00, or 7d for seven days ago [default: the
     /// current end of the log]
-    #[arg(long, value_name = "INDEX|TIME", value_parser = Position::parse_first)]
+    #[arg(long = "since", alias = "from", value_name = "INDEX|TIME", value_parser = Position::parse_first)]
     from: Option<Position>,
 
     /// Show only transactions that write or delete a key with this prefix
@@ -58,7 +58,7 @@ struct Document {
     author: Option<String>,
     request_id: String,
     operations: Vec<Operation>,
-    /// The `--from` that continues after it.
+    /// The `--since` that continues after it.
     next: String,
 }
 
@@ -97,14 +97,14 @@ async fn follow(session: &Session, args: &Args) -> Result<Exit, CliError> {
             }
             Some(Ok(Delivery::UpTo { next, .. })) => position = next,
             Some(Err(error)) => {
-                session.output.hint(&format!("to continue: --from {position}"));
+                session.output.hint(&format!("to continue: --since {position}"));
                 return Err(error.into());
             }
             None => break,
         }
     }
     let count = text::count(usize::try_from(shown).unwrap_or(usize::MAX), "transaction");
-    session.output.hint(&format!("{count}; to continue: --from {position}"));
+    session.output.hint(&format!("{count}; to continue: --since {position}"));
     Ok(Exit::Done)
 }
 

@@ -33,8 +33,8 @@ impl From<RetentionError> for CliError {
             RetentionError::CannotReadLog => Self::message(
                 Exit::Error,
                 error,
-                "ask an administrator for the role auditor, which shows no values; or use --from with a list that a reader \
-                 saved with --dry-run --save",
+                "ask an administrator for the role auditor, which shows no values; or use --file with a list that a reader \
+                 saved with --dry-run --out",
             ),
             RetentionError::List { .. } => Self::usage(
                 error,
@@ -58,8 +58,8 @@ impl From<RetentionError> for CliError {
             ),
             RetentionError::CannotLocate => Self::failed(
                 error,
-                "nothing was erased; ask an administrator for the role auditor, which shows no values; or use --from with a list \
-                 that a reader saved with --dry-run --save",
+                "nothing was erased; ask an administrator for the role auditor, which shows no values; or use --file with a list \
+                 that a reader saved with --dry-run --out",
             ),
             RetentionError::Archive { .. } => Self::failed(
                 error,

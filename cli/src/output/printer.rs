@@ -9,14 +9,14 @@ use serde::Serialize;
 use super::{json, text};
 use crate::error::{CliError, Exit};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Format {
-    // For people.
+    /// For people.
     #[default]
     Table,
-    // For programs: one document, its fields stable under their `schema`.
+    /// For programs: one document, its fields stable under their `schema`.
     Json,
-    // The same document.
+    /// The same document.
     Yaml,
 }
 

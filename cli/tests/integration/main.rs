@@ -5,4 +5,5 @@ mod dev;
 mod disk;
 mod evidence;
 mod reload;
+mod repeated;
 mod support;

@@ -4,8 +4,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_admin::access::{ClientKey, add_key, credential, must_sign, next_key_signs};
-use quorate_client::files::{check_place_of_secret, create_directory, write_atomically, write_secret};
+use quorate_admin::access::{
+    ClientKey, KeyMismatch, WantedKey, add_key, credential, must_sign, next_key_signs,
+};
+use quorate_client::files::{
+    check_place_of_secret, create_directory, read_text, write_atomically, write_secret,
+};
 use quorate_client::{ApiKey, Credential, Grant, Micros};
 use quorate_context::identity;
 use quorate_core::access::ed25519_key;
@@ -14,7 +18,7 @@ use serde::Serialize;
 
 use super::builders::warn_of_unrestricted_builders;
 use super::unlisted;
-use crate::args::{Global, parse_nonzero_duration};
+use crate::args::{Global, IfNotExists, parse_nonzero_duration};
 use crate::error::{CliError, Exit};
 use crate::output::time;
 use crate::session::Session;
@@ -23,7 +27,7 @@ use crate::session::Session;
 #[derive(Debug, clap::Args)]
 pub(super) struct KeyArgs {
     /// Lifetime of the key, such as 90d [default: valid until revoked]
-    #[arg(long, value_name = "DURATION", value_parser = parse_nonzero_duration)]
+    #[arg(long = "expires-in", alias = "expires", value_name = "DURATION", value_parser = parse_nonzero_duration)]
     expires: Option<Duration>,
     /// Description of the key; stored permanently and shown by `access list`
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
@@ -41,6 +45,16 @@ pub(super) struct KeyArgs {
     /// Create an ordinary key for a principal that signs; it cannot write while a signing key is valid
     #[arg(long, conflicts_with = "sign")]
     no_sign: bool,
+    #[command(flatten)]
+    if_not_exists: IfNotExists,
+}
+
+impl KeyArgs {
+    /// When a key that is created now expires.
+    fn expires_at(&self) -> Option<Micros> {
+        let lifetime = u64::try_from(self.expires?.as_micros()).unwrap_or(u64::MAX);
+        Some(Micros::new(clock::now().get().saturating_add(lifetime)))
+    }
 }
 
 /// The document `api_key`.
@@ -54,6 +68,23 @@ struct Document {
     api_key: Option<String>,
 }
 
+impl Document {
+    fn of(credential: &Credential, args: &KeyArgs, api_key: Option<String>) -> Self {
+        Self {
+            principal: credential.principal.clone(),
+            key_id: hex::encode(&credential.id),
+            expires_at: (credential.expires_at != 0)
+                .then(|| time::rfc3339(Micros::new(credential.expires_at))),
+            file: args.out.as_ref().map(|path| path.display().to_string()),
+            api_key,
+        }
+    }
+
+    fn line(&self) -> String {
+        format!("{}\n", self.api_key.as_ref().or(self.file.as_ref()).unwrap_or(&self.key_id))
+    }
+}
+
 /// Makes a key known to the cluster, for a new principal with its first grant, or for one that exists.
 pub(super) async fn add(
     session: &Session,
@@ -61,6 +92,13 @@ pub(super) async fn add(
     grant: Option<Grant>,
     args: &KeyArgs,
 ) -> Result<Exit, CliError> {
+    if args.if_not_exists.is_set()
+        && let Some(credential) = find_existing(session, name, grant.as_ref(), args).await?
+    {
+        session.output.result("api_key", &Document::of(&credential, args, None), Document::line)?;
+        IfNotExists::report_unchanged(session.output, format_args!("this key of {name}"));
+        return Ok(Exit::Done);
+    }
     if let Some(path) = &args.out {
         check_place_of_secret(path)?;
     }
@@ -75,8 +113,7 @@ pub(super) async fn add(
             (key.public_key()?, Some(key))
         }
     };
-    let lifetime = args.expires.map(|lifetime| u64::try_from(lifetime.as_micros()).unwrap_or(u64::MAX));
-    let expires_at = lifetime.map_or(0, |lifetime| clock::now().get().saturating_add(lifetime));
+    let expires_at = args.expires_at().map_or(0, Micros::get);
     let credential =
         Credential { expires_at, note: args.note.clone(), signs, ..credential(name, public_key) };
     let after = add_key(&session.client, &credential, grant.as_ref()).await?;
@@ -90,6 +127,50 @@ pub(super) async fn add(
     unlisted::warn(session, name).await;
     warn_of_unrestricted_builders(session, &after, name);
     Ok(exit)
+}
+
+/// The key that an earlier run of the same command has registered, or `None` if there is still one to register.
+async fn find_existing(
+    session: &Session,
+    name: &str,
+    grant: Option<&Grant>,
+    args: &KeyArgs,
+) -> Result<Option<Credential>, CliError> {
+    let (path, public_key) = match (&args.out, &args.certificate) {
+        (Some(path), _) if args.if_not_exists.finds_file(path)? => {
+            (path, identity::read_key(path)?.public_key()?)
+        }
+        (Some(_), _) => return Ok(None),
+        (None, Some(path)) => (path, client_key_in(path)?.public_key),
+        (None, None) => {
+            return Err(CliError::usage(
+                "--if-not-exists needs a file to check, because a key that was printed cannot be shown again",
+                "add --out FILE or --certificate FILE",
+            ));
+        }
+    };
+    let access = session.client.list_access().await?;
+    let wanted = WantedKey {
+        principal: name,
+        grant,
+        expires_by: args.expires_at(),
+        signs: (args.sign || args.no_sign).then_some(args.sign),
+        note: &args.note,
+    };
+    let difference = match wanted.find(&access, &public_key, clock::now()) {
+        Ok(credential) => return Ok(Some(credential.clone())),
+        Err(KeyMismatch::Unregistered) if args.certificate.is_some() => return Ok(None),
+        Err(difference) => difference,
+    };
+    let next = match difference {
+        KeyMismatch::NoGrants(_) | KeyMismatch::MissingGrant(_) => {
+            format!("`quorate access grant {name}` gives it a role")
+        }
+        _ => format!(
+            "`quorate access list` shows the keys, and `quorate access key {name} --out FILE` writes a new one to another file"
+        ),
+    };
+    Err(IfNotExists::mismatch(path.display(), difference, &next))
 }
 
 /// Hands the secret out, now that the cluster knows its public key.
@@ -107,17 +188,8 @@ fn tell(
             None => shown = Some(text.as_str().to_owned()),
         }
     }
-    let document = Document {
-        principal: credential.principal.clone(),
-        key_id: hex::encode(&credential.id),
-        expires_at: (credential.expires_at != 0).then(|| time::rfc3339(Micros::new(credential.expires_at))),
-        file: args.out.as_ref().map(|path| path.display().to_string()),
-        api_key: shown,
-    };
-    session.output.result("api_key", &document, |document| {
-        let shown = document.api_key.as_ref().or(document.file.as_ref()).unwrap_or(&document.key_id);
-        format!("{shown}\n")
-    })?;
+    let document = Document::of(credential, args, shown);
+    session.output.result("api_key", &document, Document::line)?;
     let Document { principal, expires_at, .. } = &document;
     let until = expires_at.as_ref().map_or_else(String::new, |time| format!(" until {time}"));
     session.output.hint(&match secret {
@@ -139,7 +211,7 @@ fn tell(
 /// The cluster knows only the key, so the dates of a registered certificate have no effect.
 fn mention_expiry(session: &Session, certificate_ends: Micros, key_ends: u64) {
     let date = time::rfc3339_secs(certificate_ends.as_secs());
-    let advice = "--expires limits a key; `quorate access issuer add --ca-file` trusts a CA, and enforces validity dates";
+    let advice = "--expires-in limits a key; `quorate access issuer add --ca-file` trusts a CA, and enforces validity dates";
     if certificate_ends <= clock::now() {
         session.output.warn(&format!(
             "the certificate expired on {date}, but its key is accepted all the same: {advice}"
@@ -177,7 +249,11 @@ fn usable_key_in(path: &Path, name: &str, signs: bool) -> Result<ClientKey, CliE
 }
 
 /// Writes the API key in use as two PEM files.
-pub(super) fn write_certificate(global: &Global, out: &Path) -> Result<Exit, CliError> {
+pub(super) fn write_certificate(
+    global: &Global,
+    out: &Path,
+    if_not_exists: IfNotExists,
+) -> Result<Exit, CliError> {
     let key = identity::key_in_use(&global.settings()?)?.ok_or_else(|| {
         let next =
             "give --api-key-file FILE (or QUORATE_API_KEY, QUORATE_API_KEY_FILE), or `quorate login` first";
@@ -186,9 +262,22 @@ pub(super) fn write_certificate(global: &Global, out: &Path) -> Result<Exit, Cli
     let (certificate, private) = key.to_pem()?;
     create_directory(out)?;
     let [cert, cert_key] = [identity::CERTIFICATE, identity::KEY].map(|name| out.join(name));
-    check_place_of_secret(&cert_key)?;
-    write_secret(&cert_key, private.as_bytes())?;
-    write_atomically(&cert, certificate.as_bytes())?;
+    if if_not_exists.finds_file(&cert_key)? {
+        if !read_text(&cert_key)?.lines().eq(private.lines())
+            || client_key_in(&cert)?.public_key != key.public_key()?
+        {
+            return Err(IfNotExists::mismatch(
+                out.display(),
+                "it holds another key",
+                "choose another directory",
+            ));
+        }
+        IfNotExists::report_unchanged(global.output(), cert.display());
+    } else {
+        check_place_of_secret(&cert_key)?;
+        write_secret(&cert_key, private.as_bytes())?;
+        write_atomically(&cert, certificate.as_bytes())?;
+    }
     let [cert, cert_key] = [cert, cert_key].map(|path| path.display().to_string());
     let document = Certificate { key_id: key.id()?.to_string(), cert, cert_key };
     global.output().result("api_key_certificate", &document, |document| {

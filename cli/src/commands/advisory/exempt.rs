@@ -18,13 +18,17 @@ use crate::session::Session;
 /// Exempt one artifact from one advisory for a limited time, or end such an exception
 #[derive(Debug, clap::Args)]
 #[command(group = ArgGroup::new("when").required(true).args(["until", "duration", "end"]))]
+#[command(override_usage = "\
+quorate advisory exempt [OPTIONS] <ID> <ARTIFACT> --reason <TEXT> --until <TIME>
+       quorate advisory exempt [OPTIONS] <ID> <ARTIFACT> --reason <TEXT> --expires-in <DURATION>
+       quorate advisory exempt [OPTIONS] <ID> <ARTIFACT> --undo")]
 #[command(after_help = "\
 The exception applies to the artifact and to the components in its SBOMs. Other artifacts with the
 same components are still refused. It confers no trust, and overrides neither another advisory nor an
 untrust of one version. It needs the role notary or administrator.
 
-  quorate advisory exempt GHSA-jfh8-c2jp-5v3q app.jar --for 14d --reason 'JNDI is disabled'
-  quorate advisory exempt GHSA-jfh8-c2jp-5v3q app.jar --end")]
+  quorate advisory exempt GHSA-jfh8-c2jp-5v3q app.jar --expires-in 14d --reason 'JNDI is off'
+  quorate advisory exempt GHSA-jfh8-c2jp-5v3q app.jar --undo")]
 pub(crate) struct Args {
     /// The ID of the advisory
     #[arg(value_name = "ID")]
@@ -39,11 +43,11 @@ pub(crate) struct Args {
     until: Option<Micros>,
 
     /// How long the exception lasts, such as 12h or 14d
-    #[arg(long = "for", value_name = "DURATION", value_parser = parse_nonzero_duration)]
+    #[arg(long = "expires-in", alias = "for", value_name = "DURATION", value_parser = parse_nonzero_duration)]
     duration: Option<Duration>,
 
     /// End the exception now
-    #[arg(long, conflicts_with = "reason")]
+    #[arg(long = "undo", alias = "end", conflicts_with = "reason")]
     end: bool,
 
     /// Why the artifact is exempt; `quorate explain` shows it
@@ -88,7 +92,7 @@ struct Document<'a> {
 /// Other commands read a duration as a time in the past.
 fn parse_expiry(text: &str) -> Result<Micros, &'static str> {
     let time = parse_until(text).ok().filter(|_| parse_duration(text).is_err());
-    time.ok_or("expected 2026-12-01 or 2026-12-01T09:30:00+01:00; for a duration, use --for")
+    time.ok_or("expected 2026-12-01 or 2026-12-01T09:30:00+01:00; for a duration, use --expires-in")
 }
 
 pub(super) async fn run(session: &Session, args: &Args) -> Result<Exit, CliError> {
@@ -135,8 +139,9 @@ async fn grant(
 ) -> Result<Vec<Exception>, CliError> {
     let after = |duration: Duration| clock::now().checked_add(u64::try_from(duration.as_micros()).ok()?);
     let expires = args.until.or_else(|| after(args.duration?));
-    let expires = expires
-        .ok_or_else(|| CliError::usage("--for is too long for any clock", "give a duration such as 14d"))?;
+    let expires = expires.ok_or_else(|| {
+        CliError::usage("--expires-in is too long for any clock", "give a duration such as 14d")
+    })?;
     let (mut exceptions, mut not_covered) = (Vec::new(), None);
     for artifact in artifacts {
         match session.notary().exempt(artifact, &args.id, expires, reason).await {

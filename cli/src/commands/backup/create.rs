@@ -25,15 +25,15 @@ const NICE: i32 = 10;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 The backup runs at low priority while the cluster stays online. Every entry is verified against a
-certified checkpoint before it is written. Running the command again with the same --to adds only
+certified checkpoint before it is written. Running the command again with the same --out adds only
 new entries; a backup of another cluster or another history is rejected. An interrupted run leaves
 the earlier backup intact, and the next run resumes where it stopped.
 
-  quorate backup create --to /backup/prod
-  quorate backup create --to /backup/prod --replica 3
-  quorate backup create --to s3://bucket/prod
-  quorate backup create --to s3://bucket/prod --recipients-file recipients.txt
-  quorate backup create --to s3://bucket/prod --follow --listen 127.0.0.1:7470
+  quorate backup create --out /backup/prod
+  quorate backup create --out /backup/prod --node 3
+  quorate backup create --out s3://bucket/prod
+  quorate backup create --out s3://bucket/prod --recipients-file recipients.txt
+  quorate backup create --out s3://bucket/prod --follow --listen 127.0.0.1:7470
 
 With --follow, the command updates the backup every 2 seconds until it is stopped, merges small
 files, and waits out outages of the cluster and of the storage.
@@ -46,11 +46,11 @@ providers other than Amazon, also set AWS_ENDPOINT_URL, and AWS_ALLOW_HTTP=true 
 http://.")]
 pub(super) struct Args {
     /// Destination: a directory or s3://BUCKET/PREFIX that is empty or holds an earlier backup of this cluster
-    #[arg(long, value_name = "PLACE")]
+    #[arg(long = "out", alias = "to", value_name = "PLACE")]
     to: Location,
 
     /// Read from this node only [default: any]
-    #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long = "node", alias = "replica", value_name = "ID", value_parser = clap::value_parser!(u64).range(1..))]
     replica: Option<u64>,
 
     /// Keep the backup up to date until the command is stopped
@@ -184,7 +184,7 @@ impl From<BackupError> for CliError {
                 format!("it holds an archived ledger: `quorate ledger verify {}` shows which", path.display())
             }
             BackupError::NotEmpty { .. } => {
-                "give --to a directory or prefix that is empty or missing".to_owned()
+                "give --out a directory or prefix that is empty or missing".to_owned()
             }
         };
         Self::usage(error, next)

@@ -36,14 +36,14 @@ pub(super) struct ExportArgs {
 
 /// Convert an export back to a backup
 #[derive(Debug, clap::Args)]
-#[command(after_help = "  quorate backup import export --to /backup/again")]
+#[command(after_help = "  quorate backup import export --out /backup/again")]
 pub(super) struct ImportArgs {
     /// Directory containing the export
     #[arg(value_name = "EXPORT")]
     export: PathBuf,
 
     /// Destination of the backup: a directory or s3://BUCKET/PREFIX; must be empty or not exist
-    #[arg(long, value_name = "PLACE")]
+    #[arg(long = "out", alias = "to", value_name = "PLACE")]
     to: Location,
 
     #[command(flatten)]

@@ -25,6 +25,9 @@ const MAX_RUNS: usize = 32;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "  quorate bench sweep --over-clients 1,4,16,64,256 --chart put.svg put --duration 5s
+  quorate bench sweep --over-clients 1,16,256 get
+  quorate bench sweep --over-clients 1,16,256 mixed --reads 50
+  quorate bench sweep --over-clients 1,4,16 scan --page 1000
   quorate bench sweep --over-rates 500,1000,2000,4000 -o json verified-get --no-load")]
 pub(super) struct SweepArgs {
     /// Run once for each of these client counts

@@ -160,7 +160,7 @@ impl Erasure<'_> {
         let table = if self.scope.has_several() { with_ledgers.to_string() } else { without.to_string() };
         match self.plan.count().saturating_sub(SAMPLE) {
             0 => table,
-            more => format!("{table}and {} more; --save FILE lists all\n", text::thousands(more)),
+            more => format!("{table}and {} more; --out FILE lists all\n", text::thousands(more)),
         }
     }
 }

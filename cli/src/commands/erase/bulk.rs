@@ -43,7 +43,7 @@ pub(super) struct Args {
     older_than: Option<Micros>,
 
     /// Erase the values in this list, or - for stdin: CSV, JSON Lines or JSON with the columns key, revision and optionally ledger
-    #[arg(long, value_name = "FILE")]
+    #[arg(long = "file", alias = "from", value_name = "FILE")]
     from: Option<PathBuf>,
 
     /// Accept a list without any text, which is otherwise taken for the output of a failed query
@@ -70,8 +70,8 @@ pub(super) struct Args {
     #[arg(long)]
     dry_run: bool,
 
-    /// Save all selected keys and revisions to this CSV file, which --from reads
-    #[arg(long, value_name = "FILE")]
+    /// Save all selected keys and revisions to this CSV file, which --file reads
+    #[arg(long = "out", alias = "save", value_name = "FILE")]
     save: Option<PathBuf>,
 }
 
@@ -109,7 +109,7 @@ pub(super) fn run(
 
 fn selection(args: &Args, key_as: KeyAs) -> Result<Selection, CliError> {
     if args.prefix.is_none() && args.older_than.is_none() && args.from.is_none() {
-        return Err(CliError::usage("no values are selected", "give --prefix, --older-than or --from"));
+        return Err(CliError::usage("no values are selected", "give --prefix, --older-than or --file"));
     }
     if args.older_than.is_some_and(|time| time > clock::now()) {
         return Err(CliError::usage(

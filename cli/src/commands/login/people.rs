@@ -24,7 +24,7 @@ pub(super) fn log_in(
         let Some(provider) = select(providers(&client).await?, name)? else { return Ok(None) };
         // The login cannot go on without it, so --quiet does not hide it.
         let show = |Confirmation { url, code }: &Confirmation| {
-            Output::new(global.output, false)
+            Output::new(global.output.documents(), false)
                 .hint(&format!("To log in, open {url} and confirm the code {code}"));
         };
         Ok(Some(TokenLogin::from_provider(&provider, contexts, show).await?))

@@ -27,7 +27,8 @@ the directories that you will copy to their machines. The nodes connect to each 
 addresses, and the first leader records them. In a hardened cluster, record them yourself by
 repeating the command without --stopped. docs/operations/moving.md explains each step.
 
-  quorate member move --node 1=10.1.0.1 --node 2=10.1.0.2 --node 3=10.1.0.3 --stopped node-1 node-2 node-3")]
+  quorate member move --node 1=10.1.0.1 --node 2=10.1.0.2 --node 3=10.1.0.3 \\
+    --stopped node-1 node-2 node-3")]
 pub(super) struct Args {
     /// Node to move: its ID, its new host name or address, and its client and peer ports [default: 7400:7401]
     #[arg(long = "node", value_name = "ID=HOST[:CLIENT[:PEER]]", required = true, value_parser = NodeSpec::parse)]

@@ -4,9 +4,9 @@ use std::fs;
 
 use quorate_admin::access::ClientKey;
 use quorate_admin::policy::{current_administrators, known_administrators};
-use quorate_client::{Client, Error, Policy};
+use quorate_client::{CheckpointOptions, Client, Error, Policy};
 
-use crate::args::Global;
+use crate::args::{Global, IfNotExists};
 use crate::error::CliError;
 use crate::session::{Session, trusting_builder};
 
@@ -14,12 +14,17 @@ pub(super) async fn current_policy(
     global: &Global,
     session: &Session,
     accept_weaker: bool,
+    if_not_exists: IfNotExists,
 ) -> Result<Policy, CliError> {
     let settings = global.settings()?;
     let client: Client = match accept_weaker {
         true => trusting_builder(global, &settings)?.0.accept_weaker_sets().build()?,
         false => session.client.clone(),
     };
+    if if_not_exists.is_set() {
+        // If no node responds, a client keeps the policy that it has, and an outdated file would seem current.
+        client.ledger(&session.ledger_name).checkpoint(CheckpointOptions::latest()).await?;
+    }
     let policy = client.ledger(&session.ledger_name).policy().await?;
     if accept_weaker {
         let members: Vec<_> =

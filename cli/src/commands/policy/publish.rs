@@ -10,7 +10,7 @@ use quorate_context::{ContextError, policy_files};
 use quorate_core::policy::Policy;
 use serde::Serialize;
 
-use crate::args::Global;
+use crate::args::{Global, IfNotExists};
 use crate::error::{CliError, Exit};
 use crate::output::text;
 use crate::session::online;
@@ -23,18 +23,29 @@ struct Document {
     file: String,
 }
 
-pub(super) fn run(global: &Global, out: &Path, keep_policy: bool) -> Result<Exit, CliError> {
+pub(super) fn run(
+    global: &Global,
+    out: &Path,
+    keep_policy: bool,
+    if_not_exists: IfNotExists,
+) -> Result<Exit, CliError> {
     let settings = global.settings()?;
     let cacert = certificates_in(&read_text(settings.cacert.as_ref().ok_or(ContextError::NoCaCertificate)?)?);
     online(global, async |session| {
         let ledger = &session.ledger_name;
+        if if_not_exists.is_set() {
+            // If no node responds, a client keeps the policy that it has, and an outdated file would seem current.
+            session.ledger.checkpoint(CheckpointOptions::latest()).await?;
+        }
         let policy = policy_files::for_ledger(&*session.ledger.policy().await?, ledger);
         let policy = policy
             .ok_or_else(|| CliError::other("the policy of the ledger does not list its log"))?
             .map_err(CliError::other)?;
         let policy = match (keep_policy || out.is_file()).then(|| published_policy(out)) {
             Some(published) if keep_policy => published?,
-            Some(Ok(published)) if published.fingerprint() != policy.fingerprint() => {
+            Some(Ok(published))
+                if !if_not_exists.is_set() && published.fingerprint() != policy.fingerprint() =>
+            {
                 session.output.warn(
                     "the file gets another policy, so readers need the new fingerprint; --keep-policy would have kept the old one",
                 );
@@ -66,7 +77,12 @@ pub(super) fn run(global: &Global, out: &Path, keep_policy: bool) -> Result<Exit
             _ => {}
         }
         let file = PublicLedger { endpoints: settings.endpoints.clone(), cacert, policy: policy.to_string() };
-        write_atomically(out, format!("{:#}\n", serde_json::json!(file)).as_bytes())?;
+        let file = format!("{:#}\n", serde_json::json!(file));
+        if if_not_exists.finds_text(out, &file, "to replace it, leave out --if-not-exists")? {
+            IfNotExists::report_unchanged(session.output, out.display());
+        } else {
+            write_atomically(out, file.as_bytes())?;
+        }
         let document = Document {
             ledger: ledger.clone(),
             fingerprint: policy.fingerprint().to_string(),

@@ -25,7 +25,7 @@ The identity of a CI job names its workflow, which other repositories may be abl
 
 Examples:
   quorate sigstore allow release --key cosign.pub
-  quorate sigstore allow ci --ca fulcio.pem --issuer https://gitlab.example.org \\
+  quorate sigstore allow ci --ca-file fulcio.pem --issuer https://gitlab.example.org \\
       --identity 'https://gitlab.example.org/platform/*' \\
       --source-repository 'https://gitlab.example.org/platform/*' --source-ref refs/heads/main
   quorate sigstore allow vendor --trusted-root trusted_root.json \\
@@ -96,7 +96,7 @@ struct RuleArgs {
     issuer: Option<String>,
 
     /// Root and intermediate certificates of the certificate authority (PEM)
-    #[arg(long, value_name = "FILE")]
+    #[arg(long = "ca-file", alias = "ca", value_name = "FILE")]
     ca: Option<PathBuf>,
 
     /// The trusted_root.json of the Sigstore instance that the signer uses, or JSON Lines of several; - for stdin

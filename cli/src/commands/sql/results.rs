@@ -6,6 +6,7 @@ use quorate_mirror::{Cell, Error, Updated};
 use quorate_range::spreadsheet;
 use serde::ser::{Serialize, Serializer};
 
+use crate::args::RowFormat;
 use crate::copy::Covered;
 use crate::error::CliError;
 use crate::output::{json, text};
@@ -15,12 +16,6 @@ use crate::session::Session;
 const BLOCK: usize = 1_000;
 /// A longer cell is printed in full, but does not widen its column.
 const MAX_WIDTH: usize = 80;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub(super) enum RowFormat {
-    Csv,
-    Jsonl,
-}
 
 /// The document `query`.
 #[derive(serde::Serialize)]

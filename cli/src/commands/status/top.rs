@@ -33,16 +33,19 @@ Columns:
 Only ROOT is verified; the other columns are reported by each node.
 
 Press Ctrl-C to exit. The view keeps running while nodes are unreachable, and exits with code 10 if
-their histories differ. With --count, the exit code is the one that `quorate status` would return
+their histories differ. With --limit, the exit code is the one that `quorate status` would return
 for the last refresh. When the output is a pipe, or with -o json, each refresh is appended to the
-output.")]
+output.
+
+  quorate top
+  quorate top --interval 5s --limit 12 -o json")]
 pub(crate) struct Args {
     /// Refresh interval, at least 100ms
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = parse_interval)]
     interval: Duration,
 
     /// Exit after this many refreshes; rates are shown from the second refresh on
-    #[arg(short = 'n', long, value_name = "N", value_parser = parse_count)]
+    #[arg(short = 'n', long = "limit", alias = "count", value_name = "N", value_parser = parse_count)]
     count: Option<NonZeroU64>,
 }
 
