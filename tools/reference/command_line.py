@@ -9,9 +9,14 @@ from pathlib import Path
 from markup import code_block, inline, paragraphs, table
 
 GLOBAL = "Global options"
-COMMANDS = re.compile(r"\n\nCommands:\n(?P<body>(?:  .*\n)+)")
-# The description of an option follows on the same line or, in clap's long format, on indented lines below it.
-ITEM = r"(?:  -\w|      --\w|  [<\[]).*\n(?:\n* {10}.*\n)*"
+# Every help ends with a sentence that points to this command, whose own help lists all global options.
+OPTIONS = "options"
+POINTER = re.compile(rf"^`quorate {OPTIONS}` lists .*\n\Z", re.MULTILINE)
+# A description starts on the line of its name or below it, and continues on lines that are indented further than any name.
+CONTINUATION = r"(?:\n* {7}.*\n)*"
+# The top level has several groups of commands, each under its own heading.
+COMMANDS = re.compile(rf"\n(?P<title>(?!Examples)[A-Z][\w ,-]*):\n(?P<body>(?:  [a-z][a-z-]*  .*\n{CONTINUATION})+)")
+ITEM = rf"(?:  -\w|      --\w|  [<\[]).*\n{CONTINUATION}"
 SECTION = re.compile(rf"\n(?P<title>[A-Z][\w -]*):\n(?P<body>(?:\n?{ITEM})+)")
 ANNOTATION = re.compile(r"\[(default|env|possible values|alias(?:es)?): ([^\]]+)\]")
 LABELS = {"env": "Environment variable", "possible values": "Values"}
@@ -21,15 +26,20 @@ LABELS = {"env": "Environment variable", "possible values": "Values"}
 class Help:
     about: str
     usage: str
-    commands: dict[str, str]
+    # For each heading, the summary of each subcommand.
+    groups: dict[str, dict[str, str]]
     # For each heading, the description of each argument or option.
     sections: dict[str, dict[str, str]]
     details: str
 
+    @property
+    def commands(self) -> dict[str, str]:
+        return {name: about for group in self.groups.values() for name, about in group.items()}
+
 
 def items(body: str) -> dict[str, str]:
     found = {}
-    for item in re.findall(r"^ {2,6}\S.*\n(?:\n* {10}.*\n)*", body, re.MULTILINE):
+    for item in re.findall(rf"^ {{2,6}}\S.*\n{CONTINUATION}", body, re.MULTILINE):
         name, *description = re.split(r"\s{2,}", item.strip(), maxsplit=1)
         found[name] = " ".join("".join(description).split())
     return found
@@ -39,24 +49,24 @@ def parse(text: str) -> Help:
     text = re.sub(r" +\n", "\n", text)
     about, rest = text.split("Usage: ", 1)
     usage = rest.split("\n\n")[0]
-    rest = rest.removeprefix(usage)
-    commands = {}
-    if match := COMMANDS.match(rest):
-        commands, rest = items(match["body"]), rest[match.end() :]
-        commands.pop("help", None)
+    rest = "\n" + POINTER.sub("", rest.removeprefix(usage)).lstrip("\n")
+    groups = {}
+    while match := COMMANDS.match(rest):
+        groups[match["title"]] = {name: about for name, about in items(match["body"]).items() if name != "help"}
+        rest = rest[match.end() :]
     sections = {}
-    rest = "\n" + rest.lstrip("\n")
     while match := SECTION.match(rest):
         sections[match["title"]], rest = items(match["body"]), rest[match.end() :]
-    return Help(about, "\n".join(line.strip() for line in usage.splitlines()), commands, sections, rest)
+    return Help(about, re.sub(r"\n {7}", "\n", usage), groups, sections, rest)
 
 
 def read_help(binary: Path, words: list[str]) -> Help:
     # With an empty environment and a pipe, the output does not depend on the caller's settings or terminal.
     output = subprocess.check_output([*words, "--help"], executable=binary, env={}, encoding="utf-8")
     parsed = parse(output)
-    if GLOBAL not in parsed.sections:
-        raise SystemExit(f"reference: found no {GLOBAL!r} in the help of `{' '.join(words)}`:\n{output}")
+    is_complete = GLOBAL in parsed.sections if words[1:] else OPTIONS in parsed.commands
+    if not is_complete:
+        raise SystemExit(f"reference: cannot read the help of `{' '.join(words)}`:\n{output}")
     return parsed
 
 
@@ -92,10 +102,12 @@ def command(binary: Path, words: list[str], parent: Help) -> Iterator[str]:
     yield from paragraphs(own.details)
     yield command_table(words, own.commands)
     for title, options in own.sections.items():
+        if title == GLOBAL:
+            continue
         inherited = {} if title in ("Arguments", "Options") else parent.sections.get(title, {})
         listed = {name: text for name, text in options.items() if name != "-h, --help" and inherited.get(name) != text}
         yield option_table({"Arguments": "Argument", "Options": "Option"}.get(title, title), listed)
-        if inherited and title != GLOBAL:
+        if inherited:
             yield f"The options of {link(words[:-1])} also apply."
     for name in own.commands:
         yield from command(binary, [*words, name], own)
@@ -111,9 +123,11 @@ def page(binary: Path) -> Iterator[str]:
     yield code_block(root.usage)
     yield from paragraphs(root.details)
     yield "## Commands"
-    yield command_table(["quorate"], root.commands)
+    for title, commands in root.groups.items():
+        yield f"**{title}**"
+        yield command_table(["quorate"], commands)
     yield f"## {GLOBAL}"
     yield "Every command accepts these options and `--help`. `quorate --version` prints the version."
-    yield option_table("Option", root.sections[GLOBAL])
+    yield option_table("Option", read_help(binary, ["quorate", OPTIONS]).sections[GLOBAL])
     for name in root.commands:
         yield from command(binary, ["quorate", name], root)
