@@ -5,7 +5,9 @@ use std::ffi::OsString;
 use clap::{Command, CommandFactory as _};
 
 use super::help::{self, WIDTH};
-use super::{Cli, complete_view, examples, help_view, selected, suggestions};
+#[cfg(feature = "server")]
+use super::suggestions;
+use super::{Cli, complete_view, examples, help_view, selected};
 
 fn parse(line: &str) -> Result<Cli, clap::Error> {
     let words: Vec<OsString> = format!("quorate {line}").split_whitespace().map(OsString::from).collect();
