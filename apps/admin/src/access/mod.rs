@@ -14,6 +14,7 @@ mod issuers;
 mod keys;
 mod listing;
 mod mode;
+mod registered;
 mod retry;
 mod rules;
 pub mod trail;
@@ -33,6 +34,7 @@ pub use issuers::{IssuerChange, KeySource, change_issuer, enable_issuer, remove_
 pub use keys::{KeyState, add_key, must_sign, next_key_signs};
 pub(crate) use listing::{all_issuers, listing, proven_access};
 pub use mode::{Lockout, set_closed};
+pub use registered::{KeyMismatch, WantedKey};
 pub use retry::change;
 pub(crate) use retry::{is_retryable, refuse_unsupported};
 pub use rules::is_wider_rule;
