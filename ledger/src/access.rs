@@ -19,7 +19,10 @@ use quorate_core::{
     authorship::{SignatureError, SignedMeta},
     hardening::{HardeningError, HardeningRecord},
     hash::Hash,
-    login::{ISSUER_PREFIX, IssuerRecord, LOGIN_PREFIX, LoginRecord, MAX_TOKEN_LIFE, PROVIDERS_KEY, TokenId},
+    login::{
+        ISSUER_PREFIX, IssuerRecord, LOGIN_PREFIX, LoginRecord, MAX_TOKEN_LIFE, PROVIDERS_KEY,
+        ProvidersRecord, TokenId,
+    },
     name::{ClusterId, ClusterOrigin, LedgerName},
     position::Micros,
     seal::{self, SealError},
@@ -494,6 +497,20 @@ pub(crate) fn grants_builder(request: &Request) -> bool {
         record.is_some_and(|record| record.grants.iter().any(|grant| grant.role() == Role::Builder))
     };
     request.ledger == LedgerName::SYSTEM && request.writes.iter().any(grants)
+}
+
+/// Whether a request writes an issuer or a provider with a field that the first release with single sign-on does not know.
+pub(crate) fn has_client_options(request: &Request) -> bool {
+    let has_options = |write: &Write| {
+        let value = write.put.as_ref().map(|put| put.value.clone()).unwrap_or_default();
+        if write.key == PROVIDERS_KEY {
+            let providers = ProvidersRecord::decode(value).unwrap_or_default().providers;
+            return providers.iter().any(|provider| !provider.client_secret.is_empty());
+        }
+        write.key.starts_with(ISSUER_PREFIX)
+            && IssuerRecord::decode(value).is_ok_and(|issuer| issuer.has_client_options())
+    };
+    request.ledger == LedgerName::SYSTEM && request.writes.iter().any(has_options)
 }
 
 fn shown(key: &[u8]) -> String {

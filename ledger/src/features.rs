@@ -39,9 +39,9 @@ pub const SIGNED_REMOVAL: u32 = 4;
 /// and the revocation of operator certificates.
 pub const SINGLE_SIGN_ON: u32 = 5;
 
-/// Number of the feature that brings hardening, the role `builder`, [seals](quorate_core::seal) and the
-/// [acceptance of restores](quorate_core::restore). In a hardened cluster, recording a later feature requires an administrator's
-/// signature, because the record stops every node that does not know the feature.
+/// Number of the feature that brings hardening, the role `builder`, [seals](quorate_core::seal), the
+/// [acceptance of restores](quorate_core::restore), and an issuer's client secret and choice of principal. In a hardened cluster,
+/// recording a later feature requires an administrator's signature, because the record stops every node that does not know the feature.
 pub const HARDENING: u32 = 7;
 
 /// The features that a release knows. Each has a number, the same in every release: its place in the list, from 1.
@@ -89,7 +89,7 @@ fn needs_hardening(request: &Request) -> bool {
     let is_new = |key: &[u8]| [HARDENING_KEY, ADMIN_SIGNATURE_KEY, RESTORE_KEY].contains(&key);
     let writes_new_record =
         request.ledger == LedgerName::SYSTEM && request.writes.iter().any(|write| is_new(&write.key));
-    writes_new_record || access::grants_builder(request)
+    writes_new_record || access::grants_builder(request) || access::has_client_options(request)
 }
 
 /// Key of the [`FeaturesRecord`].

@@ -382,7 +382,7 @@ func (x *Erase) GetRevision() uint64 {
 // A condition that must hold for a transaction to commit. It is evaluated at the transaction's position in the log.
 type Precondition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Required, 1 to 1,024 bytes. The transaction need not write this key.
+	// Required, 1 to 1,024 bytes, except with `act_as`. The transaction need not write this key.
 	Key []byte `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	// Required. Exactly one of these.
 	//
@@ -392,6 +392,7 @@ type Precondition struct {
 	//	*Precondition_MustNotExist
 	//	*Precondition_RevisionEquals
 	//	*Precondition_NotModifiedAfter
+	//	*Precondition_ActAs
 	Condition     isPrecondition_Condition `protobuf_oneof:"condition"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -477,6 +478,15 @@ func (x *Precondition) GetNotModifiedAfter() uint64 {
 	return 0
 }
 
+func (x *Precondition) GetActAs() string {
+	if x != nil {
+		if x, ok := x.Condition.(*Precondition_ActAs); ok {
+			return x.ActAs
+		}
+	}
+	return ""
+}
+
 type isPrecondition_Condition interface {
 	isPrecondition_Condition()
 }
@@ -501,6 +511,12 @@ type Precondition_NotModifiedAfter struct {
 	NotModifiedAfter uint64 `protobuf:"varint,5,opt,name=not_modified_after,json=notModifiedAfter,proto3,oneof"`
 }
 
+type Precondition_ActAs struct {
+	// The transaction's author is this principal, which must be one of the caller's and have the necessary role. It
+	// must be the last precondition and have no key. A signature covers it as the author, and not as a precondition.
+	ActAs string `protobuf:"bytes,6,opt,name=act_as,json=actAs,proto3,oneof"`
+}
+
 func (*Precondition_MustExist) isPrecondition_Condition() {}
 
 func (*Precondition_MustNotExist) isPrecondition_Condition() {}
@@ -508,6 +524,8 @@ func (*Precondition_MustNotExist) isPrecondition_Condition() {}
 func (*Precondition_RevisionEquals) isPrecondition_Condition() {}
 
 func (*Precondition_NotModifiedAfter) isPrecondition_Condition() {}
+
+func (*Precondition_ActAs) isPrecondition_Condition() {}
 
 // A transaction to append to a ledger.
 type CommitRequest struct {
@@ -4825,14 +4843,15 @@ const file_quorate_v1_ledger_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\fR\x03key\"5\n" +
 	"\x05Erase\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x1a\n" +
-	"\brevision\x18\x02 \x01(\x04R\brevision\"\xd1\x01\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\"\xea\x01\n" +
 	"\fPrecondition\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x1f\n" +
 	"\n" +
 	"must_exist\x18\x02 \x01(\bH\x00R\tmustExist\x12&\n" +
 	"\x0emust_not_exist\x18\x03 \x01(\bH\x00R\fmustNotExist\x12)\n" +
 	"\x0frevision_equals\x18\x04 \x01(\x04H\x00R\x0erevisionEquals\x12.\n" +
-	"\x12not_modified_after\x18\x05 \x01(\x04H\x00R\x10notModifiedAfterB\v\n" +
+	"\x12not_modified_after\x18\x05 \x01(\x04H\x00R\x10notModifiedAfter\x12\x17\n" +
+	"\x06act_as\x18\x06 \x01(\tH\x00R\x05actAsB\v\n" +
 	"\tcondition\"\xa7\x03\n" +
 	"\rCommitRequest\x12\x16\n" +
 	"\x06ledger\x18\x01 \x01(\tR\x06ledger\x12'\n" +
@@ -5403,6 +5422,7 @@ func file_quorate_v1_ledger_proto_init() {
 		(*Precondition_MustNotExist)(nil),
 		(*Precondition_RevisionEquals)(nil),
 		(*Precondition_NotModifiedAfter)(nil),
+		(*Precondition_ActAs)(nil),
 	}
 	file_quorate_v1_ledger_proto_msgTypes[11].OneofWrappers = []any{
 		(*StreamedAnswer_Response)(nil),

@@ -1,5 +1,7 @@
 //! Issuers: the identity providers and certificate authorities whose tokens and certificates a cluster accepts.
 
+use std::collections::BTreeSet;
+
 use prost::{Message, bytes::Bytes};
 
 use super::{
@@ -67,6 +69,12 @@ pub struct IssuerRecord {
     /// Whether the issuer is kept, but not accepted until an administrator enables it.
     #[prost(bool, tag = "13")]
     pub disabled: bool,
+    /// The client secret that the provider requires in the device flow. It is [public](super::ProvidersRecord).
+    #[prost(string, tag = "14")]
+    pub client_secret: String,
+    /// Whether a person with several principals may choose the author of a transaction.
+    #[prost(bool, tag = "15")]
+    pub allows_choice: bool,
 }
 
 /// Whether the `iss` claim of a token, or of a provider's metadata, names the issuer with this URL.
@@ -107,6 +115,30 @@ impl IssuerRecord {
     #[must_use]
     pub const fn is_extended(&self) -> bool {
         self.is_for_people() || !self.scopes.is_empty() || self.is_ca() || self.shares_url || self.disabled
+    }
+
+    /// Whether it has a field that the first release with single sign-on does not know.
+    #[must_use]
+    pub const fn has_client_options(&self) -> bool {
+        !self.client_secret.is_empty() || self.allows_choice
+    }
+
+    /// Why a person's token may match no rule, if it lacks claims that the rules ask for.
+    #[must_use]
+    pub fn explain_missing_claims(&self, token: &Token<'_>) -> Option<String> {
+        let patterns = self.rules.iter().flat_map(|rule| &rule.claims).filter(|_| self.is_for_people());
+        let missing: BTreeSet<&str> = patterns
+            .map(|pattern| pattern.name.as_str())
+            .filter(|name| token.values(name).is_empty())
+            .collect();
+        // Entra ID replaces a list of over 200 groups with one of these claims.
+        let is_overage =
+            ["_claim_names.groups", "hasgroups"].iter().any(|name| !token.values(name).is_empty());
+        if missing.contains("groups") && is_overage {
+            return Some("the person has too many groups for an ID token, so the provider must list only those of this application".to_owned());
+        }
+        let names = Vec::from_iter(missing).join(" or ");
+        (!names.is_empty()).then(|| format!("the ID token has no claim {names}"))
     }
 
     /// The principal of a certificate with these [names](CERTIFICATE_NAMES). The caller must verify that this CA issued it.
@@ -194,6 +226,14 @@ impl IssuerRecord {
         }
         validate_principal(&self.name).map_err(IssuerError::Name)?;
         if self.is_ca() { self.validate_ca() } else { self.validate_provider() }?;
+        if self.has_client_options() && !self.is_for_people() {
+            return Err(IssuerError::OptionsWithoutClient);
+        }
+        if self.client_secret.len() > MAX_TEXT
+            || !self.client_secret.bytes().all(|byte| byte.is_ascii_graphic())
+        {
+            return Err(IssuerError::ClientSecret);
+        }
         if self.rules.len() > MAX_RULES {
             return Err(IssuerError::TooManyRules { count: self.rules.len() });
         }
@@ -333,6 +373,10 @@ pub enum IssuerError {
     KeyInAudienceOfPeople,
     #[error("scopes: only people request scopes, so the issuer needs a client ID")]
     ScopesWithoutClient,
+    #[error("client_secret and allows_choice are only for people, so the issuer needs a client ID")]
+    OptionsWithoutClient,
+    #[error("client_secret: expected one word of at most {MAX_TEXT} ASCII characters")]
+    ClientSecret,
 }
 
 /// A URL from which keys must not be fetched.

@@ -33,6 +33,9 @@ pub struct Provider {
     /// The scopes to request, separated by spaces.
     #[prost(string, tag = "4")]
     pub scopes: String,
+    /// The client secret, if the provider requires one. Such a secret is on every user's machine, so it is not confidential.
+    #[prost(string, tag = "5")]
+    pub client_secret: String,
 }
 
 impl ProvidersRecord {
@@ -40,8 +43,8 @@ impl ProvidersRecord {
     pub fn of<'a>(issuers: impl IntoIterator<Item = &'a IssuerRecord>) -> Self {
         let issuers = issuers.into_iter().filter(|issuer| issuer.is_enabled() && issuer.is_for_people());
         let providers = issuers.map(|issuer| {
-            let IssuerRecord { name, url, client_id, scopes, .. } = issuer.clone();
-            Provider { name, url, client_id, scopes }
+            let IssuerRecord { name, url, client_id, scopes, client_secret, .. } = issuer.clone();
+            Provider { name, url, client_id, scopes, client_secret }
         });
         Self { providers: providers.collect() }
     }

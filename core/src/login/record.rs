@@ -40,19 +40,28 @@ pub struct LoginRecord {
     pub other_principals: Vec<String>,
 }
 
-/// The field of a transaction's meta that identifies the login of its author. Like the author, it is the leader's claim.
+/// The fields of a transaction's meta that describe the login of its author. Like the author, they are the leader's claim.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct LoginMeta {
     /// The ID of the login's key, 32 bytes. Empty if the author did not log in with a token.
     #[prost(bytes = "vec", tag = "3")]
     pub key_id: Vec<u8>,
+    /// The principals of the login besides the author. A gate needs them to count a person in several groups once.
+    #[prost(string, repeated, tag = "6")]
+    pub other_principals: Vec<String>,
 }
 
 impl LoginMeta {
+    /// Reads the bytes of a meta. Returns `None` if they are malformed.
+    #[must_use]
+    pub fn read(meta: &[u8]) -> Option<Self> {
+        Self::decode(meta).ok()
+    }
+
     /// The key ID in the bytes of a meta, if there is one.
     #[must_use]
     pub fn key_id_in(meta: &[u8]) -> Option<Hash> {
-        Hash::try_from(&*Self::decode(meta).ok()?.key_id).ok()
+        Hash::try_from(&*Self::read(meta)?.key_id).ok()
     }
 }
 

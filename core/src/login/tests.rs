@@ -307,3 +307,29 @@ fn an_issuer_url_has_several_spellings() {
     }
     assert!(!is_same_issuer("https://sso.example", "http://sso.example") && !is_same_issuer("", ""));
 }
+
+#[test]
+fn a_client_secret_needs_a_client_and_is_published() {
+    let jobs = IssuerRecord { client_secret: "s3cret".into(), ..issuer() };
+    assert_eq!(jobs.validate(&CLUSTER), Err(IssuerError::OptionsWithoutClient));
+    let people = IssuerRecord { client_id: "quorate".into(), ..jobs };
+    assert_eq!(people.validate(&CLUSTER), Ok(()));
+    assert_eq!(ProvidersRecord::of([&people]).providers[0].client_secret, "s3cret");
+    let json_file = IssuerRecord { client_secret: r#"{ "installed": {} }"#.into(), ..people };
+    assert_eq!(json_file.validate(&CLUSTER), Err(IssuerError::ClientSecret));
+}
+
+#[test]
+fn a_person_is_told_which_claim_is_missing() {
+    let jobs = IssuerRecord { rules: vec![rule("dev", &[("groups", "a")])], ..issuer() };
+    let people = IssuerRecord { client_id: "quorate".into(), ..jobs.clone() };
+    let explain = |issuer: &IssuerRecord, changes| {
+        issuer.explain_missing_claims(&Token::read(&token(&claims(changes))).unwrap())
+    };
+    assert_eq!(explain(&people, json!({})).unwrap(), "the ID token has no claim groups");
+    assert!(
+        explain(&people, json!({"_claim_names": {"groups": "src1"}})).unwrap().contains("too many groups")
+    );
+    assert_eq!(explain(&people, json!({"groups": ["b"]})), None);
+    assert_eq!(explain(&jobs, json!({})), None);
+}

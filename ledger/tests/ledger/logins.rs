@@ -3,7 +3,9 @@
 use prost::{Message, bytes::Bytes};
 use quorate_core::{
     access::credential_id,
-    login::{ClaimPattern, IssuerRecord, LoginRecord, LoginRule, Token, TokenId, issuer_key},
+    login::{
+        ClaimPattern, IssuerRecord, LoginRecord, LoginRule, ProvidersRecord, Token, TokenId, issuer_key,
+    },
     position::Micros,
 };
 use quorate_ledger::{
@@ -164,6 +166,8 @@ fn what_earlier_releases_reject_needs_the_feature() {
     let second = IssuerRecord { name: "dev".to_owned(), ..issuer(false) };
     let long_lived = write(&token("1", 86_700), &announced(b"job"));
     let groups = LoginRecord { other_principals: vec!["other".to_owned()], ..login(b"job", 9) };
+    let with_secret =
+        IssuerRecord { client_id: "id".to_owned(), client_secret: "s".to_owned(), ..issuer(false) };
     for (write, feature) in [
         (write(&token("1", 86_400), &announced(b"job")), features::ACCESS),
         (put_issuer(issuer(true)), features::ACCESS),
@@ -177,6 +181,9 @@ fn what_earlier_releases_reject_needs_the_feature() {
             features::SINGLE_SIGN_ON,
         ),
         (put(b"providers", b""), features::SINGLE_SIGN_ON),
+        (put_issuer(with_secret.clone()), features::HARDENING),
+        (put(b"providers", &ProvidersRecord::of([&with_secret]).encode_to_vec()), features::HARDENING),
+        (put_issuer(IssuerRecord { allows_choice: true, ..issuer(false) }), features::HARDENING),
         (put(b"revocations/00", b""), features::SINGLE_SIGN_ON),
     ] {
         let request = by("quorate", "any", START, write);

@@ -248,6 +248,8 @@ fn issuer_record(issuer: v1::Issuer, cluster: &ClusterId, origin: &ClusterOrigin
         scopes: issuer.scopes,
         certificates: issuer.certificates,
         shares_url: false,
+        client_secret: issuer.client_secret,
+        allows_choice: issuer.allows_choice,
     }
 }
 

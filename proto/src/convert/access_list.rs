@@ -42,6 +42,7 @@ pub fn list_access<E>(
         disabled_issuers: view.disabled_issuers.values().map(issuer).collect::<Result<_, E>>()?,
         revoked_keys: view.revocations.iter().map(|id| Bytes::copy_from_slice(id.as_bytes())).collect(),
         supports_sso: true,
+        supports_client_options: true,
     })
 }
 
@@ -85,6 +86,8 @@ fn shown_issuer(record: &IssuerRecord, revision: Option<u64>) -> v1::Issuer {
         scopes: record.scopes.clone(),
         certificates: record.certificates.clone(),
         disabled: record.disabled,
+        client_secret: record.client_secret.clone(),
+        allows_choice: record.allows_choice,
         revision,
     }
 }

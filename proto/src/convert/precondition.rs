@@ -18,3 +18,20 @@ impl From<Precondition> for v1::Precondition {
         Self { key, condition: Some(condition) }
     }
 }
+
+impl v1::Precondition {
+    /// The precondition by which a request chooses its author. Earlier releases reject it, whereas they would ignore a new field.
+    #[must_use]
+    pub fn acting_as(principal: String) -> Self {
+        Self { key: bytes::Bytes::new(), condition: Some(Condition::ActAs(principal)) }
+    }
+
+    /// The principal, if this is such a precondition.
+    #[must_use]
+    pub fn act_as(&self) -> Option<&str> {
+        match &self.condition {
+            Some(Condition::ActAs(principal)) if self.key.is_empty() => Some(principal),
+            _ => None,
+        }
+    }
+}

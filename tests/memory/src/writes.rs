@@ -108,6 +108,7 @@ fn to_precondition(asked: v1::Precondition) -> block::Precondition {
         precondition::Condition::MustNotExist(flag) => Condition::MustNotExist(flag),
         precondition::Condition::RevisionEquals(revision) => Condition::RevisionEquals(revision),
         precondition::Condition::NotModifiedAfter(index) => Condition::NotModifiedAfter(index),
+        precondition::Condition::ActAs(_) => panic!("a cluster in memory has no logins"),
     });
     block::Precondition { key: asked.key, condition }
 }

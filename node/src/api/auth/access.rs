@@ -115,15 +115,30 @@ impl Api {
                 self.0.unnamed.note(info.remote.ip(), self.parts().node.clock.now());
             }
             // Where nobody is asked, operators write like everybody else, as they did before there were permissions.
-            return Ok(if caller.is_operator {
-                Caller { is_operator: true, ..Caller::anonymous(connection) }
-            } else {
-                caller
-            });
+            if caller.is_operator {
+                caller = Caller { is_operator: true, ..Caller::anonymous(connection) };
+            }
+            return match subject.act_as() {
+                Some(name) => caller.clone().acting_as(name, &caller.name, access),
+                None => Ok(caller),
+            };
         }
         // A name that no ledger can have is refused by whoever looks for the ledger.
         let ledger =
             subject.ledger().and_then(|name| LedgerName::new(name).ok()).unwrap_or_else(LedgerName::system);
+        if let Some(name) = subject.act_as().filter(|_| caller.is_proven()) {
+            let mut usual = caller.clone();
+            usual.choose_principal(need, access, &ledger, subject);
+            let chosen = caller.acting_as(name, &usual.name, access)?;
+            return match chosen.has_as(name, need, access, &ledger) {
+                true => Ok(chosen),
+                false => Err(Caller { other_names: Vec::new(), ..chosen }.refusal(call, need, &ledger)),
+            };
+        }
+        // A caller that is not known must not write as `anonymous` in place of the principal that it asked for.
+        if subject.act_as().is_some() {
+            return Err(caller.refusal(call, need, &ledger));
+        }
         if caller.choose_principal(need, access, &ledger, subject)
             || subject.document().is_some_and(|key| caller.may_get(&view, key))
         {

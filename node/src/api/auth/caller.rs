@@ -1,7 +1,7 @@
 //! An authenticated caller, and what its roles allow.
 //!
 //! A caller has the roles of its principal, of a person's other groups, and of `anonymous`. A transaction has one author, so each
-//! call is made as the first of these principals that may make it.
+//! call is made as the first of these principals that may make it, unless the request names one.
 
 use std::{iter, net::IpAddr, sync::Arc};
 
@@ -107,6 +107,37 @@ impl Caller {
         true
     }
 
+    /// Makes one of the caller's own principals the author, in place of the `usual` one. Its roles are not checked here.
+    pub(super) fn acting_as(mut self, name: &str, usual: &str, access: &Access) -> Result<Self, Status> {
+        if name == ANONYMOUS || !self.names().any(|own| own == name) {
+            let own = self.names().collect::<Vec<_>>().join(" or ");
+            let problem = match self.is_proven() {
+                true => format!("the caller cannot act as {name:.128}, but only as {own}"),
+                false => {
+                    format!("the caller cannot act as {name:.128}, because the cluster does not know its key")
+                }
+            };
+            return Err(Reason::NotPermitted.refuse(problem));
+        }
+        // Gates of earlier releases count each author as a person, so an administrator decides when people can choose.
+        let issuer = self.issuer.as_ref().and_then(|issuer| access.issuers().get(issuer));
+        if name != usual && !self.other_names.is_empty() && !issuer.is_some_and(|issuer| issuer.allows_choice)
+        {
+            return Err(Reason::NotPermitted.refuse(format!(
+                "the caller acts as {usual}, and may not choose {name}: an administrator can allow that (`quorate access issuer add \
+                 {} --allow-choice`)",
+                self.issuer.unwrap_or_default()
+            )));
+        }
+        self.other_names.push(std::mem::replace(&mut self.name, name.to_owned()));
+        Ok(self)
+    }
+
+    /// The principals that the caller has besides the one as which it acts.
+    pub(in crate::api) fn other_principals(&self) -> Vec<String> {
+        self.other_names.iter().filter(|name| **name != self.name).cloned().collect()
+    }
+
     /// Whether the caller can be about to log in: it has to announce its key in `_system`, and to verify that.
     fn may_announce(&self, access: &Access) -> bool {
         self.shown_key.is_some() && access.takes_announcements()
@@ -147,7 +178,7 @@ impl Caller {
         self.principals().any(|name| self.has_as(name, need, access, ledger))
     }
 
-    fn has_as(&self, name: &str, need: Need, access: &Access, ledger: &LedgerName) -> bool {
+    pub(super) fn has_as(&self, name: &str, need: Need, access: &Access, ledger: &LedgerName) -> bool {
         let may = |right| self.is_operator || access.may(name, right, ledger);
         let is_known = || self.is_operator || !access.grants(name).is_empty();
         if self.is_node {

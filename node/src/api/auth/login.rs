@@ -12,7 +12,8 @@ use quorate_core::{
     access::credential_id,
     hash::Hash,
     login::{
-        IssuerRecord, LoginRecord, MAX_LOGIN, MAX_TOKEN_LIFE, Token, TokenId, is_same_issuer, issuer_key,
+        IssuerRecord, LoginRecord, MAX_LOGIN, MAX_TOKEN_LIFE, Token, TokenError, TokenId, is_same_issuer,
+        issuer_key,
     },
     position::{Micros, NodeId, Revision},
     precondition::Precondition,
@@ -50,6 +51,13 @@ struct Accepted {
 
 fn refused(problem: impl Display) -> Problem {
     Reason::LoginRefused.of("token", problem).into()
+}
+
+fn refused_claims(error: &TokenError, issuer: &IssuerRecord, token: &Token<'_>) -> Problem {
+    match issuer.explain_missing_claims(token) {
+        Some(cause) if matches!(error, TokenError::NoRule { .. }) => refused(format!("{cause}; {error}")),
+        _ => refused(error),
+    }
 }
 
 impl Api {
@@ -155,7 +163,7 @@ impl Api {
                             principals: principals.into_iter().map(str::to_owned).collect(),
                         });
                     }
-                    Err(error) => (&mut of_claims, refused(error)),
+                    Err(error) => (&mut of_claims, refused_claims(&error, issuer, token)),
                 },
                 Err(error @ KeyError::Unreachable { .. }) => {
                     (&mut unreachable, Reason::IssuerUnreachable.refuse(error.to_string()).into())
@@ -176,8 +184,13 @@ impl Api {
         };
         let claim =
             |name| token.claim(name).map(|value| value.chars().take(MAX_RECORDED_CLAIM).collect::<String>());
+        // A subject identifies a person only within one provider and, in Entra ID, only for one client.
+        let view = self.view();
+        let issuer = view.cluster().access.issuers().get(&login.issuer);
         let record = json!({
             "issuer": login.issuer,
+            "url": issuer.map(|issuer| &issuer.url),
+            "audience": issuer.map(|issuer| &issuer.audience),
             "subject": claim("sub"),
             "email": claim("email"),
             "username": claim("preferred_username"),

@@ -127,6 +127,11 @@ pub(in crate::api) trait Subject {
         None
     }
 
+    /// The principal that it names as its author.
+    fn act_as(&self) -> Option<&str> {
+        None
+    }
+
     /// How far these grants cover its writes.
     fn coverage(&self, _grants: &[Grant], _ledger: &LedgerName) -> Coverage {
         Coverage::Full
@@ -168,6 +173,10 @@ impl Subject for v1::CommitRequest {
 
     fn special_right(&self) -> Option<Right> {
         self.writes.iter().any(|write| matches!(write.write, Some(Write::Erase(_)))).then_some(Right::Erase)
+    }
+
+    fn act_as(&self) -> Option<&str> {
+        self.preconditions.last()?.act_as()
     }
 
     fn coverage(&self, grants: &[Grant], ledger: &LedgerName) -> Coverage {

@@ -215,7 +215,9 @@ fn check_put(put: &v1::Put, limits: WriteLimits) -> Result<(), (Reason, &'static
     Ok(())
 }
 
-fn preconditions(preconditions: Vec<v1::Precondition>) -> Result<Vec<Precondition>, Status> {
+fn preconditions(mut preconditions: Vec<v1::Precondition>) -> Result<Vec<Precondition>, Status> {
+    // Authorization has already made this principal the author.
+    preconditions.pop_if(|last| last.act_as().is_some());
     if preconditions.len() > MAX_PRECONDITIONS {
         let problem = format_args!("{} preconditions: at most {MAX_PRECONDITIONS}", preconditions.len());
         return Err(Reason::TooManyPreconditions.of("preconditions", problem));
@@ -234,6 +236,10 @@ fn precondition(position: usize, precondition: v1::Precondition) -> Result<Preco
     Ok(match condition {
         None => {
             let problem = "no condition: say what must hold for the key";
+            return Err(Reason::ConditionMissing.of(format!("preconditions[{position}]"), problem));
+        }
+        Some(Asked::ActAs(_)) => {
+            let problem = "act_as must be the last precondition, and have no key";
             return Err(Reason::ConditionMissing.of(format!("preconditions[{position}]"), problem));
         }
         Some(Asked::MustExist(false)) => return Err(untrue("must_exist")),

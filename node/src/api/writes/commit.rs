@@ -295,7 +295,9 @@ pub(in crate::api) fn completed(
         Meta { salt: draw()?, bytes: v1::TransactionMeta { author: author.clone() }.encode_to_vec() };
     if let Some(key) = caller.login() {
         // Many people and jobs share a principal. The audit trail says whose login this is, until that record is erased.
-        meta.bytes.extend(LoginMeta { key_id: key.as_bytes().to_vec() }.encode_to_vec());
+        let login =
+            LoginMeta { key_id: key.as_bytes().to_vec(), other_principals: caller.other_principals() };
+        meta.bytes.extend(login.encode_to_vec());
     }
     let request = block::Request {
         ledger: ledger.to_owned(),
