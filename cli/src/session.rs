@@ -267,6 +267,9 @@ pub(crate) fn client_builder(global: &Global, settings: &Context) -> Result<Clie
     if let Some(limit) = global.max_age {
         builder = builder.max_age(limit);
     }
+    if let Some(principal) = &global.act_as {
+        builder = builder.act_as(principal);
+    }
     // Without a home there is no default directory, and evidence is printed instead.
     if let Ok(directory) = evidence::directory(global, settings) {
         builder = builder.evidence_dir(directory.path());

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use quorate_core::dropped::DroppedLedger;
 use quorate_core::note::SignedNote;
 use quorate_core::policy::Policy;
@@ -24,7 +25,7 @@ use crate::evidence_dir::EvidenceDir;
 use crate::membership::MembershipTracker;
 use crate::options::{Agreement, Consistency, Settings};
 use crate::policy_files::{Offer, PolicyFiles};
-use crate::routing::Replicas;
+use crate::routing::{BeforeCall, Replicas};
 use crate::session::Shared;
 use crate::transport::{Connector, Dialling, EndpointAddress};
 use crate::trust::{MemoryTrust, TrustStore};
@@ -60,6 +61,7 @@ pub struct ClientBuilder {
     identity: Source<Identity>,
     warnings: Warnings,
     connector: Option<Connector>,
+    before_call: Option<BeforeCall>,
     archives: Option<Arc<dyn ArchiveSource>>,
     offline: Option<Offline>,
     plaintext: bool,
@@ -246,6 +248,23 @@ impl ClientBuilder {
         self
     }
 
+    /// Chooses the author of this client's transactions, for a person whose login has several principals. A commit is denied
+    /// unless the client has this principal, and the principal may make the write. Default: the first one that may.
+    pub fn act_as(mut self, principal: impl Into<String>) -> Self {
+        self.settings.act_as = Some(principal.into());
+        self
+    }
+
+    /// Sets a function that is asked before each call, such as one that renews an expired login. If it returns a future, the
+    /// call waits for it within its timeout. It must not use this client.
+    pub fn before_call(
+        mut self,
+        prepare: impl Fn() -> Option<BoxFuture<'static, ()>> + Send + Sync + 'static,
+    ) -> Self {
+        self.before_call = Some(BeforeCall(Arc::new(prepare)));
+        self
+    }
+
     /// Compares the checkpoints of all replicas in the background, for every ledger in use. Default: only on demand,
     /// with [`Ledger::compare_replicas`](crate::Ledger::compare_replicas).
     pub const fn agreement(mut self, agreement: Agreement) -> Self {
@@ -347,7 +366,8 @@ impl ClientBuilder {
             has_unproven_listing: false.into(),
             is_hardened: false.into(),
             final_restore: std::sync::OnceLock::new(),
-            replicas: Replicas::new(addresses, dialling, learnt.as_deref())?,
+            replicas: Replicas::new(addresses, dialling, learnt.as_deref())?
+                .with_before_call(self.before_call),
             membership: MembershipTracker::new(
                 Arc::new(policy),
                 PolicyFiles::new(self.policy_files, self.warnings),

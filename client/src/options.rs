@@ -197,6 +197,7 @@ pub(crate) struct Settings {
     /// The age limit for verdicts, if the user has set one.
     pub(crate) max_age: Option<Duration>,
     pub(crate) author: Option<String>,
+    pub(crate) act_as: Option<String>,
     pub(crate) agreement: Option<Agreement>,
     pub(crate) evidence: Option<EvidenceDir>,
     pub(crate) known_only: bool,
@@ -213,6 +214,7 @@ impl Default for Settings {
             freshness: None,
             max_age: None,
             author: None,
+            act_as: None,
             agreement: None,
             evidence: None,
             known_only: false,

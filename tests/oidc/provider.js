@@ -1,4 +1,5 @@
-// An identity provider on this machine: oidc-provider, with a client for each job and one for people. It prints its URL, and then
+// An identity provider on this machine: oidc-provider, with a client for each job and two for people: `quorate`, and
+// `strict`, which needs the secret `made-up` and PKCE. It prints its URL, and then
 // one line for each line on standard input:
 //
 //   <job> <audience> [<algorithm>]   a token, which it gets from itself as the job would
@@ -6,7 +7,7 @@
 //   confirm <person> <user code>     confirms a device code, in place of the person's browser
 //
 // A job of `team/app` can also ask for a token as on GitHub Actions: `GET /actions?…&audience=<audience>` with the bearer `job`.
-import { generateKeyPairSync } from 'node:crypto'
+import { createHash, generateKeyPairSync } from 'node:crypto'
 import { createServer } from 'node:http'
 import { createInterface } from 'node:readline'
 import Provider from 'oidc-provider'
@@ -36,12 +37,19 @@ const provider = new Provider(url, {
       token_endpoint_auth_method: 'none',
       grant_types: ['urn:ietf:params:oauth:grant-type:device_code', 'refresh_token'],
     },
+    {
+      client_id: 'strict',
+      client_secret: 'made-up',
+      token_endpoint_auth_method: 'client_secret_post',
+      grant_types: ['urn:ietf:params:oauth:grant-type:device_code', 'refresh_token'],
+    },
   ].map((client) => ({ ...client, redirect_uris: [], response_types: [] })),
   // ID tokens are short-lived, so that a test sees several renewals.
   ttl: { ClientCredentials: 300, IdToken: 8, AccessToken: 300, DeviceCode: 300, Grant: 300, RefreshToken: 300 },
   jwks: { keys },
   claims: { email: ['email'], groups: ['groups'] },
   conformIdTokenClaims: false,
+  rotateRefreshToken: true,
   findAccount: (_, id) => ({
     accountId: id,
     claims: () => ({ sub: id, email: `${id}@corp.example`, groups: groups.get(id) }),
@@ -63,6 +71,20 @@ const provider = new Provider(url, {
     },
   },
   extraTokenClaims: (_, token) => ({ repository: token.clientId, ref: 'refs/heads/main' }),
+})
+
+// oidc-provider ignores PKCE in the device flow, so this enforces it as Keycloak does.
+let challenge
+provider.use(async (ctx, next) => {
+  await next()
+  if (ctx.oidc?.client?.clientId !== 'strict' || ctx.status !== 200) return
+  const { code_challenge, code_challenge_method, device_code, code_verifier = '' } = ctx.oidc.body
+  const refuse = (error) => Object.assign(ctx, { status: 400, body: { error } })
+  if (ctx.oidc.route === 'device_authorization') {
+    challenge = code_challenge
+    if (code_challenge_method !== 'S256') refuse('invalid_request')
+  }
+  if (device_code && createHash('sha256').update(code_verifier).digest('base64url') !== challenge) refuse('invalid_grant')
 })
 
 async function token(job, audience, algorithm = 'ES256') {

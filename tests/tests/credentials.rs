@@ -9,3 +9,4 @@ mod people;
 mod public;
 pub(crate) mod support;
 mod tokens;
+mod two_groups;

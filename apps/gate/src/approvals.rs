@@ -5,13 +5,30 @@
 //!
 //! Approvals that share a name or a key count once, so one party cannot meet the count by writing twice, by being listed under
 //! two of its names, or by rotating its key.
+//!
+//! A person can have several principals, and a new key with each login. So two logins also count once if either has the other's
+//! author among its principals, unless the audit trail proves that they belong to two people.
 
 use std::collections::BTreeSet;
 
 use quorate_notary::{Artifact, Review, TrustedRecord};
 
 use crate::policy::ApprovalRule;
-use crate::support::{Signature, Support, Writer};
+use crate::support::{Login, Person, Signature, Support, Writer};
+
+/// Writers choose the input of the search, which is exponential. Ending it early can only lower the count.
+const MAX_STEPS: usize = 100_000;
+/// How many of a party's logins are considered, newest first.
+const MAX_LOGINS: usize = 64;
+
+/// The result of counting approvals.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Tally {
+    /// The number of distinct parties. It is exact only below the number that the rule requires.
+    pub(crate) found: usize,
+    /// Why too few parties count although more have approved.
+    pub(crate) doubt: Option<&'static str>,
+}
 
 /// One record or signature that counts.
 #[derive(Debug, Clone)]
@@ -20,6 +37,7 @@ pub(crate) struct Approval {
     party: BTreeSet<String>,
     /// Whether it names an image's manifest, and not only its configuration.
     pub(crate) covers_manifest: bool,
+    login: Option<Login>,
 }
 
 /// Whether the record was written for this manifest of an image, whose layers were verified then.
@@ -48,6 +66,7 @@ impl ApprovalRule {
         is_listed.then(|| Approval {
             party: writer.author.iter().cloned().chain(of_key).collect(),
             covers_manifest: names_manifest(record, artifact),
+            login: writer.login.clone(),
         })
     }
 
@@ -59,7 +78,52 @@ impl ApprovalRule {
         }
         party.insert(signer.key_id.to_string());
         party.extend(signer.identity.as_deref().map(str::to_lowercase));
-        Some(Approval { party, covers_manifest: *covers_manifest })
+        Some(Approval { party, covers_manifest: *covers_manifest, login: None })
+    }
+
+    /// Counts the parties behind approvals, which are ordered from oldest to newest.
+    pub(crate) fn tally<'a>(&self, approvals: impl IntoIterator<Item = &'a Approval>) -> Tally {
+        let parties = parties(approvals);
+        let logins_of = |party: &Vec<&'a Approval>| -> Option<Vec<&'a Login>> {
+            let logins: Option<Vec<_>> = party.iter().rev().map(|approval| approval.login.as_ref()).collect();
+            Some(logins?.into_iter().take(MAX_LOGINS).collect())
+        };
+        let with_logins: Vec<_> = parties.iter().filter_map(logins_of).collect();
+        let certain = parties.len() - with_logins.len();
+        let mut search = Search { rule: self, chosen: Vec::new(), best: 0, steps_left: MAX_STEPS };
+        search.run(&with_logins, self.count.saturating_sub(certain));
+        let found = certain + search.best;
+        let logins = || with_logins.iter().flatten();
+        let doubt_about = |one: &&Login| {
+            logins().filter(|other| other.author != one.author).find_map(|other| self.doubt(one, other))
+        };
+        let is_short = found < self.count.min(parties.len());
+        Tally { found, doubt: is_short.then(|| logins().find_map(doubt_about)).flatten() }
+    }
+
+    /// Why two logins with different authors count as one party, or `None` if they count as two.
+    pub(crate) fn doubt(&self, one: &Login, other: &Login) -> Option<&'static str> {
+        const SAME: &str = "they are by the same person";
+        if one.key_id == other.key_id {
+            return Some(SAME);
+        }
+        let overlap =
+            one.other_principals.contains(&other.author) || other.other_principals.contains(&one.author);
+        if !overlap && !self.distinct_people {
+            return None;
+        }
+        let share_a_name = |one: &Person, other: &Person| {
+            one.subject == other.subject
+                || one.email == other.email
+                || (one.username.is_some() && one.username == other.username)
+        };
+        match (&one.person, &other.person) {
+            (Err(why), _) | (_, Err(why)) => Some(why),
+            (Ok(one), Ok(other)) if one.provider != other.provider => {
+                Some("they came through different providers or clients, so they may be by the same person")
+            }
+            (Ok(one), Ok(other)) => share_a_name(one, other).then_some(SAME),
+        }
     }
 
     /// The listed parties, for a message.
@@ -71,20 +135,73 @@ impl ApprovalRule {
     }
 }
 
-/// The number of parties, where approvals that are linked by any chain of shared names belong to one.
-pub(crate) fn count_parties<'a>(approvals: impl IntoIterator<Item = &'a Approval>) -> usize {
-    let mut parties: Vec<BTreeSet<&String>> = Vec::new();
+/// The approvals of each party, where approvals that are linked by any chain of shared names belong to one.
+fn parties<'a>(approvals: impl IntoIterator<Item = &'a Approval>) -> Vec<Vec<&'a Approval>> {
+    let mut parties: Vec<(BTreeSet<&String>, Vec<&Approval>)> = Vec::new();
     for approval in approvals {
         let own: BTreeSet<_> = approval.party.iter().collect();
-        let linked: Vec<_> = parties.extract_if(.., |party| !party.is_disjoint(&own)).flatten().collect();
-        parties.push(own.into_iter().chain(linked).collect());
+        let mut names = own.clone();
+        let mut members = Vec::new();
+        for (other_names, others) in parties.extract_if(.., |(names, _)| !names.is_disjoint(&own)) {
+            names.extend(other_names);
+            members.extend(others);
+        }
+        members.push(approval);
+        parties.push((names, members));
     }
-    parties.len()
+    parties.into_iter().map(|(_, members)| members).collect()
+}
+
+/// A search for the most parties that each have an approval which cannot be by the same person as that of another.
+struct Search<'a> {
+    rule: &'a ApprovalRule,
+    chosen: Vec<&'a Login>,
+    best: usize,
+    steps_left: usize,
+}
+
+impl<'a> Search<'a> {
+    fn run(&mut self, parties: &[Vec<&'a Login>], wanted: usize) {
+        self.best = self.best.max(self.chosen.len());
+        let Some((logins, rest)) = parties.split_first() else { return };
+        for login in logins {
+            if self.best >= wanted.min(self.chosen.len() + parties.len()) || self.steps_left == 0 {
+                return;
+            }
+            self.steps_left -= 1;
+            if self.chosen.iter().all(|other| self.rule.doubt(login, other).is_none()) {
+                self.chosen.push(login);
+                self.run(rest, wanted);
+                self.chosen.pop();
+            }
+        }
+        self.run(rest, wanted);
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use quorate_core::hash::sha256;
+
     use super::*;
+
+    fn rule(distinct_people: bool) -> ApprovalRule {
+        ApprovalRule { count: 9, distinct_people, ..ApprovalRule::default() }
+    }
+
+    fn person(name: &str) -> Person {
+        Person { provider: Default::default(), subject: name.into(), email: name.into(), username: None }
+    }
+
+    /// An approval with the login `key`, by the first of its principals.
+    fn by(key: &str, principals: &str, person: Option<Person>) -> Approval {
+        let mut other_principals: Vec<_> = principals.split(' ').map(str::to_owned).collect();
+        let author = other_principals.remove(0);
+        let party = [author.clone()].into();
+        let login =
+            Login { key_id: sha256(&[key.as_bytes()]), author, other_principals, person: person.ok_or("") };
+        Approval { party, covers_manifest: false, login: Some(login) }
+    }
 
     #[test]
     fn approvals_that_share_a_name_count_once() {
@@ -92,12 +209,55 @@ mod tests {
             let approval = |names: &&str| Approval {
                 party: names.split(' ').map(str::to_owned).collect(),
                 covers_manifest: false,
+                login: None,
             };
-            count_parties(&parties.iter().map(approval).collect::<Vec<_>>())
+            rule(true).tally(&parties.iter().map(approval).collect::<Vec<_>>()).found
         };
         assert_eq!(count(&[]), 0);
         assert_eq!(count(&["ci", "ci", "qa"]), 2);
         assert_eq!(count(&["ci old-key", "ci new-key"]), 1);
         assert_eq!(count(&["a", "b", "c", "a b"]), 2);
+    }
+
+    #[test]
+    fn logins_that_could_be_one_person_count_once() {
+        for (first, second, by_default) in [
+            (by("1", "dev sec", None), by("2", "sec dev", None), 1),
+            (by("1", "dev", None), by("2", "sec dev", None), 1),
+            (by("1", "dev", None), by("1", "sec", None), 1),
+            (by("1", "dev staff", None), by("2", "sec staff", None), 2),
+        ] {
+            assert_eq!(rule(false).tally([&first, &second]).found, by_default, "{first:?} {second:?}");
+            assert_eq!(rule(false).tally([&second, &first]).found, by_default);
+            assert_eq!(rule(true).tally([&first, &second]).found, 1);
+        }
+    }
+
+    #[test]
+    fn only_people_who_differ_in_every_name_count_as_two() {
+        let ada = Person { username: Some("ada".into()), ..person("ada") };
+        let count =
+            |other| rule(false).tally([&by("1", "sec dev", Some(ada.clone())), &by("2", "dev", other)]).found;
+        assert_eq!(count(Some(person("bob"))), 2);
+        assert_eq!(count(None), 1);
+        assert_eq!(count(Some(Person { subject: "ada".into(), ..person("bob") })), 1);
+        assert_eq!(count(Some(Person { email: "ada".into(), ..person("bob") })), 1);
+        assert_eq!(count(Some(Person { username: Some("ada".into()), ..person("bob") })), 1);
+        assert_eq!(count(Some(Person { provider: (String::new(), "other".into()), ..person("bob") })), 1);
+    }
+
+    #[test]
+    fn a_second_approval_by_one_person_does_not_cancel_that_of_another() {
+        let bob = by("1", "dev", Some(person("bob")));
+        let ada = ["dev sec", "sec dev"].map(|principals| by("2", principals, Some(person("ada"))));
+        assert_eq!(rule(false).tally([&bob, &ada[0], &ada[1]]).found, 2);
+    }
+
+    #[test]
+    fn the_search_ends_however_many_approvals_there_are() {
+        let approvals: Vec<_> = (0..2_000)
+            .map(|n| by(&n.to_string(), &format!("p{}", n % 40), Some(person(&(n % 7).to_string()))))
+            .collect();
+        assert_eq!(rule(true).tally(&approvals).found, 7);
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use quorate_notary::rule::{Contents, Document, Origin, Profile, is_of_type};
 use quorate_notary::{Assessment, Kind, Outcome, Review, shell_word};
 
-use crate::approvals::{count_parties, names_manifest};
+use crate::approvals::{Tally, names_manifest};
 use crate::decision::{Decision, Refusal, Rule};
 use crate::policy::{Action, ApprovalRule, AttestationRule, Components, GatePolicy};
 use crate::support::{Attested, Support};
@@ -185,12 +185,13 @@ impl Requirements<'_> {
     fn require_approvals(&self, rule: &ApprovalRule, decision: &mut Decision) {
         let approvals = rule.approvals(self.review, self.support);
         decision.is_manifest_approved =
-            count_parties(approvals.iter().filter(|it| it.covers_manifest)) >= rule.count;
-        let found = count_parties(&approvals);
+            rule.tally(approvals.iter().filter(|it| it.covers_manifest)).found >= rule.count;
+        let Tally { found, doubt } = rule.tally(&approvals);
         if found < rule.count {
             let was_reset = self.review.background.reset_at.is_some();
             let since = if was_reset { " since it was last withdrawn" } else { "" };
-            let reason = format!("it has {found} of {} required approvals{since}", rule.count);
+            let doubt = doubt.map_or_else(String::new, |why| format!("; some count as one, because {why}"));
+            let reason = format!("it has {found} of {} required approvals{since}{doubt}", rule.count);
             let next = format!("have it notarized or signed by: {}", rule.parties());
             decision.refusals.push(Refusal::new(Rule::Approvals, &decision.name, reason, next));
         }

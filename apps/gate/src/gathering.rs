@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt as _, TryStreamExt as _};
-use quorate_client::{Ledger, LogIndex, Signer as KeySigner, VerifiedReceipt};
-use quorate_core::hash::sha256;
+use quorate_client::{Ledger, LogIndex, Micros, Signer as KeySigner, VerifiedReceipt};
+use quorate_core::hash::{Hash, sha256};
+use quorate_core::login::LoginMeta;
 use quorate_notary::authorship::{signer_of, value_in};
 use quorate_notary::rule::Profile;
 use quorate_notary::{Artifact, Lookup, Notary, Review, TrustedRecord};
@@ -13,8 +14,9 @@ use quorate_sigstore::{Attestation, Attestations, SignerRegistry, Standing};
 use crate::decision::Decision;
 use crate::error::Error;
 use crate::evaluation::{adverse_facts, decide, needs_profile};
+use crate::people;
 use crate::policy::{ApprovalRule, Components, GatePolicy};
-use crate::support::{Attested, Signature, Signer, Support, Writer};
+use crate::support::{Attested, Login, Signature, Signer, Support, Writer};
 
 /// The statement that `cosign sign` signs for an image. Other attestations describe an artifact without approving it.
 const COSIGN_SIGNATURE: &str = "https://sigstore.dev/cosign/sign/v1";
@@ -32,6 +34,8 @@ pub(crate) struct Gathering<'a> {
 #[derive(Default)]
 struct Authorship {
     author: Option<String>,
+    time: Micros,
+    login: Option<Login>,
     signed: Option<(KeySigner, VerifiedReceipt)>,
 }
 
@@ -91,7 +95,14 @@ impl Gathering<'_> {
             let writers = review.background.records.iter().filter_map(writer).collect();
             Support { writers, ..signed.next().unwrap_or_default() }
         };
-        Ok(reviews.iter().map(support).collect())
+        let mut support: Vec<_> = reviews.iter().map(support).collect();
+        if let Some(rule) = &self.policy.approvals {
+            let time_of = |index| authorship.get(&index).map(|it| it.time).unwrap_or_default();
+            for (review, support) in reviews.iter().zip(&mut support) {
+                people::resolve(self.ledger.client(), rule, review, support, time_of).await?;
+            }
+        }
+        Ok(support)
     }
 
     async fn authorship(&self, reviews: &[Review]) -> Result<BTreeMap<LogIndex, Authorship>, Error> {
@@ -162,7 +173,18 @@ impl Authorship {
     async fn read(ledger: &Ledger, rule: &ApprovalRule, index: LogIndex) -> Result<(LogIndex, Self), Error> {
         let mut authorship = Self::default();
         if !rule.authors.is_empty() {
-            authorship.author = ledger.transaction(index).await?.author;
+            let (transaction, receipt) = ledger.transaction_without_values(index).await?;
+            // An author does not count if it is unknown whether it has other principals.
+            if let (Some(author), Some(meta)) = (transaction.author, LoginMeta::read(&receipt.extra().meta)) {
+                authorship.login = Hash::try_from(&*meta.key_id).ok().map(|key_id| Login {
+                    key_id,
+                    author: author.clone(),
+                    other_principals: meta.other_principals,
+                    person: Err(people::NOT_READ),
+                });
+                authorship.author = Some(author);
+                authorship.time = transaction.time;
+            }
         }
         if !rule.keys.is_empty() {
             let (_, receipt) = Notary::new(ledger.clone()).receipt(index).await?;
@@ -178,7 +200,7 @@ impl Authorship {
             let signed = value_in(receipt, artifact.key().as_bytes())?;
             (sha256(&[signed]) == record.value_sha256).then(|| (signer.author().to_owned(), signer.key_id()))
         });
-        Writer { author: self.author.clone(), signing_key }
+        Writer { author: self.author.clone(), signing_key, login: self.login.clone() }
     }
 }
 

@@ -32,6 +32,8 @@ mod gathering;
 mod head;
 #[cfg(feature = "client")]
 pub mod packages;
+#[cfg(feature = "client")]
+mod people;
 mod policy;
 #[cfg(feature = "client")]
 mod policy_file;

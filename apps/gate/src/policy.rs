@@ -67,6 +67,8 @@ pub(crate) struct ApprovalRule {
     #[serde(deserialize_with = "key_ids")]
     pub(crate) keys: BTreeSet<Hash>,
     pub(crate) sigstore: BTreeSet<String>,
+    /// Whether any two logins count as one party unless the audit trail proves that they are two people.
+    pub(crate) distinct_people: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -98,7 +100,13 @@ impl Default for GatePolicy {
 
 impl Default for ApprovalRule {
     fn default() -> Self {
-        Self { count: 1, authors: BTreeSet::new(), keys: BTreeSet::new(), sigstore: BTreeSet::new() }
+        Self {
+            count: 1,
+            authors: BTreeSet::new(),
+            keys: BTreeSet::new(),
+            sigstore: BTreeSet::new(),
+            distinct_people: false,
+        }
     }
 }
 

@@ -20,6 +20,27 @@ pub(crate) struct Writer {
     pub(crate) author: Option<String>,
     /// The principal and the ID of the key that signed this very record.
     pub(crate) signing_key: Option<(String, Hash)>,
+    pub(crate) login: Option<Login>,
+}
+
+/// The login with which a record was written.
+#[derive(Debug, Clone)]
+pub(crate) struct Login {
+    pub(crate) key_id: Hash,
+    pub(crate) author: String,
+    pub(crate) other_principals: Vec<String>,
+    /// Whose it was, or why that is unknown.
+    pub(crate) person: Result<Person, &'static str>,
+}
+
+/// A person, as the audit trail names them. The email address and the user name are in lower case.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Person {
+    /// The issuer's URL and audience, within which subjects are unique.
+    pub(crate) provider: (String, String),
+    pub(crate) subject: String,
+    pub(crate) email: String,
+    pub(crate) username: Option<String>,
 }
 
 /// A signature of the artifact in the Sigstore log, or one that a trusted root proves.

@@ -10,6 +10,7 @@ use std::time::Duration;
 use clap::builder::{OsStringValueParser, TypedValueParser as _};
 use quorate_context::variables::{self, DEFAULT_LEDGER};
 use quorate_context::{Context, Overrides, parse_nonzero_duration, path_in_list, policy_files};
+use quorate_core::access::{AccessError, validate_principal};
 use quorate_core::name::{LedgerName, NameError};
 use quorate_core::policy::{Policy, PolicyFileError};
 
@@ -54,6 +55,10 @@ pub(crate) struct Global {
     /// Private key of the client certificate (PEM)
     #[arg(long, global = true, env = "QUORATE_CERT_KEY", value_name = "FILE")]
     pub(crate) cert_key: Option<PathBuf>,
+
+    /// Principal to write as, if your login has several [default: the first that may write]
+    #[arg(long = "as", global = true, env = "QUORATE_AS", value_name = "PRINCIPAL", value_parser = parse_principal)]
+    pub(crate) act_as: Option<String>,
 
     /// Directory of the trust store, which holds the latest verified checkpoints [default: ~/.local/state/quorate/trust]
     #[arg(long, global = true, env = "QUORATE_TRUST_DIR", value_name = "DIR")]
@@ -137,6 +142,10 @@ fn parse_ledger(text: &str) -> Result<String, NameError> {
         return Ok(text.to_owned());
     }
     LedgerName::new(name).map(|_| text.to_owned())
+}
+
+fn parse_principal(text: &str) -> Result<String, AccessError> {
+    validate_principal(text).map(|()| text.to_owned())
 }
 
 impl Global {

@@ -221,6 +221,7 @@ impl From<LoginError> for CliError {
                 "try again; docs/operations/sso.md lists what the provider must allow"
             }
             LoginError::NoNewToken | LoginError::State(_) => "log in again with a new token",
+            LoginError::Foreign(_) | LoginError::OtherCluster(_) | LoginError::Locked => "log in again",
             LoginError::TokenUsed => "restart the job to get a new token from the CI system",
             LoginError::NotAccepted => {
                 "an administrator sees which (`quorate access issuer list`); docs/operations/jobs.md explains it"

@@ -8,6 +8,7 @@ use std::env;
 use std::ffi::OsString;
 use std::time::Duration;
 
+use quorate_core::access::validate_principal;
 use quorate_core::name::LedgerName;
 
 use crate::duration::parse_nonzero_duration;
@@ -51,6 +52,7 @@ variables! {
     CERT: None,
     CERT_KEY: None,
     ID_TOKEN: None,
+    AS: None,
     EVIDENCE_DIR: None,
     LEDGER: None,
     OUTPUT: None,
@@ -107,6 +109,11 @@ fn is_blank(value: &OsString) -> bool {
 /// The ledger that [`LEDGER`] names.
 pub fn ledger() -> Result<Option<LedgerName>, ContextError> {
     LEDGER.parse(LedgerName::new)
+}
+
+/// The principal that [`AS`] names, for [`ClientBuilder::act_as`](quorate_client::ClientBuilder::act_as).
+pub fn act_as() -> Result<Option<String>, ContextError> {
+    AS.parse(|name| validate_principal(name).map(|()| name.to_owned()))
 }
 
 /// The duration in [`TIMEOUT`], such as `30s`.

@@ -8,6 +8,7 @@ use quorate_core::answer::{AnswerError, SentRequest, TransactionProof};
 use quorate_core::authorship::{Statement, hash_preconditions};
 use quorate_core::entry::{Salt, request_id};
 use quorate_core::hardening::{request_digest, writes_subject};
+use quorate_core::name::LedgerName;
 use quorate_core::position::{LogIndex, Micros, TreeSize};
 use quorate_proto::v1;
 use quorate_time::clock;
@@ -33,6 +34,7 @@ struct Sent<'a> {
     transaction: &'a Transaction,
     attributes: Vec<Vec<u8>>,
     idempotency_key: Vec<u8>,
+    act_as: Option<&'a str>,
     not_after: Micros,
 }
 
@@ -64,6 +66,7 @@ impl Ledger {
             not_after: transaction.not_after.unwrap_or_else(|| clock::from_now(known_for)),
             transaction: &transaction,
             idempotency_key,
+            act_as: self.act_as(),
         };
         let request = sent.to_wire(&session, sent.signature(&session)?);
         let streamed = session.state.shared.settings.stream_commits && !transaction.erases();
@@ -76,7 +79,7 @@ impl Ledger {
             Err(refusal) if refusal.needs_signature() => {
                 Box::pin(sent.repeat_signed(&session, refusal)).await?
             }
-            answered => answered?,
+            answered => answered.map_err(|error| sent.explain(error))?,
         };
         self.verify_commit(&mut session, &sent, answered).await.map_err(|error| match error {
             // What failed is a read for the proof. The transaction is committed.
@@ -88,6 +91,11 @@ impl Ledger {
             }
             error => error,
         })
+    }
+
+    /// The principal that the client has chosen. A login announces its key in `_system` before it has any.
+    pub(super) fn act_as(&self) -> Option<&str> {
+        self.client().shared.settings.act_as.as_deref().filter(|_| self.name() != LedgerName::SYSTEM)
     }
 
     /// Begins a write. If no checkpoint is trusted yet, it asks for one first. So a policy that does not fit this
@@ -125,7 +133,7 @@ impl Ledger {
         let was_sent_without_key = response.known && verify::claims_no_author(&proof);
         let signed_as =
             session.identity.author.as_ref().filter(|_| !was_sent_without_key).map(|(name, _)| name);
-        let author = settings.author.as_ref().or(signed_as).map(String::as_str);
+        let author = sent.act_as.or(settings.author.as_ref().or(signed_as).map(String::as_str));
         let rebuilt = match verify::rebuild(&sent.request(author, response.known, &[]), &proof) {
             Err(Distrust::Answer(AnswerError::KeyReused { index })) => {
                 if let Some(accepted) = &accepted {
@@ -165,6 +173,20 @@ impl Ledger {
 }
 
 impl Sent<'_> {
+    /// A leader of an earlier release takes the choice of a principal for a malformed precondition.
+    fn explain(&self, error: Error) -> Error {
+        let of_choice = format!("preconditions[{}]", self.transaction.preconditions.len());
+        match &error {
+            Error::InvalidArgument { field, .. }
+                if self.act_as.is_some() && field.starts_with(&of_choice) =>
+            {
+                let message = "the leader's release cannot act as a chosen principal, so nothing was written";
+                Error::rejected("nodes_too_old", "", message.to_owned())
+            }
+            _ => error,
+        }
+    }
+
     /// Empty without a signing key.
     fn signature(&self, session: &Session) -> Result<Bytes, Error> {
         let Some((author, key)) = &session.identity.author else { return Ok(Bytes::new()) };
@@ -203,12 +225,14 @@ impl Sent<'_> {
             Wait::Committed => v1::Wait::Committed,
         };
         let (witnesses, min_witnesses) = session.state.outside_witnesses();
+        let mut preconditions = transaction.preconditions_to_wire();
+        preconditions.extend(self.act_as.map(|principal| v1::Precondition::acting_as(principal.to_owned())));
         v1::CommitRequest {
             ledger: session.state.name(),
             idempotency_key: self.idempotency_key.clone().into(),
             not_after: self.not_after.get(),
             writes: transaction.writes_to_wire(),
-            preconditions: transaction.preconditions_to_wire(),
+            preconditions,
             wait: wait.into(),
             trusted_size: session.trusted_size().map_or(0, TreeSize::get),
             min_cosigners: session.state.min_cosigners(transaction.min_cosigners),

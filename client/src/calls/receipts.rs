@@ -105,7 +105,7 @@ impl Ledger {
         let which = match id {
             TransactionId::Index(index) => Which::Index(index.get()),
             TransactionId::Request { author, idempotency_key } => Which::Request(v1::RequestName {
-                author: author.clone().unwrap_or_default(),
+                author: author.as_deref().or(self.act_as()).unwrap_or_default().to_owned(),
                 idempotency_key: idempotency_key.clone().into(),
             }),
         };
@@ -120,7 +120,7 @@ impl Ledger {
         let accepted = self.accept(&mut session, &replica, response.checkpoint, None).await?;
         let transaction = response.transaction.ok_or(Distrust::Missing { part: "the transaction" });
         let transaction = session.or_reject(&replica, transaction)?;
-        let caller = session.state.shared.settings.author.as_deref();
+        let caller = self.act_as().or(session.state.shared.settings.author.as_deref());
         let proven = verify::get_transaction(&accepted.checkpoint, id, caller, transaction);
         let (proven, proof) = session.or_reject(&replica, proven)?;
         session.finish(&accepted).await?;

@@ -11,6 +11,7 @@
 //! | Who leads, and where is it? | `discovery` |
 //! | Why is a write held back? | `write_limit` |
 
+mod before_call;
 mod discovery;
 mod learnt;
 mod patience;
@@ -19,5 +20,6 @@ mod replicas;
 mod retry;
 mod write_limit;
 
+pub(crate) use before_call::BeforeCall;
 pub(crate) use replicas::Replicas;
 pub(crate) use retry::Answered;

@@ -9,6 +9,7 @@ use quorate_core::position::NodeId;
 use quorate_time::clock::{self, Stopwatch};
 use tokio::sync::{OnceCell, watch};
 
+use super::before_call::BeforeCall;
 use super::learnt::Learnt;
 use super::patience::{Patience, SecondReads};
 use super::write_limit::WriteLimit;
@@ -34,6 +35,7 @@ pub(crate) struct Replicas {
     /// How many the user named.
     pub(super) named: usize,
     pub(crate) dialling: Dialling,
+    pub(super) before_call: Option<BeforeCall>,
     /// Calls that wait for a replica are told when this changes.
     pub(super) places: watch::Sender<Places>,
     pub(super) read_patience: Patience,
@@ -90,6 +92,7 @@ impl Replicas {
             named: known.len(),
             known: RwLock::new(known),
             dialling,
+            before_call: None,
             places: watch::Sender::new(Places { leader: None, reader: 0, reader_since: 0 }),
             read_patience: Patience::new(READ_PATIENCE_MS),
             write_patience: Patience::new(WRITE_PATIENCE_MS),
@@ -147,6 +150,10 @@ impl Replicas {
             *learnt = now;
             learnt.to_string()
         })
+    }
+
+    pub(crate) fn with_before_call(self, before_call: Option<BeforeCall>) -> Self {
+        Self { before_call, ..self }
     }
 
     /// All replicas that have not left the cluster: first those that the user named.

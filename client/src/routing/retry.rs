@@ -92,6 +92,9 @@ impl Replicas {
         deadline: Deadline,
         wait: Duration,
     ) -> Result<Answered<R::Response>, Error> {
+        if let Some(before_call) = &self.before_call {
+            Box::pin(before_call.wait(deadline)).await;
+        }
         let last_moment = LAST_MOMENT.min(deadline.remaining().unwrap_or_default() / 10);
         let is_large = R::ROUTE == Route::Leader && request.bytes() > LARGE_WRITE;
         let limits = Limits { deadline, wait, last_moment, is_large };

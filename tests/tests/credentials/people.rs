@@ -52,6 +52,30 @@ fn company(provider: &Provider) -> Cluster {
 }
 
 #[test]
+fn a_provider_can_require_pkce_and_a_client_secret() {
+    let Some(mut provider) = Provider::start() else { return };
+    let cluster = node();
+    let (operator, person) = (operator(&cluster), machine(&cluster, "laptop"));
+    let rule = "--client-id strict --name developers --claim groups=eng";
+    ok(&operator, &format!("access issuer add sso --url {} {rule}", provider.url));
+    ok(&operator, "access grant developers --role notary --ledger default");
+    says(&person, "login", 2, "invalid_client");
+
+    let add = "access issuer add sso --public-client-secret secret";
+    fs::write(cluster.path().join("secret"), "\n").unwrap();
+    says(&operator, add, 2, "does not contain just a client secret");
+    fs::write(cluster.path().join("secret"), "\u{feff}made-up\r\n").unwrap();
+    says(&operator, add, 0, "anyone who can reach this cluster can now read the client secret");
+    provider.ask("groups ada eng");
+    log_in(&person, &mut provider, "ada");
+    // Each renewal needs the secret, and the refresh token that the one before has saved.
+    wait_until("the login has been renewed twice", || {
+        ok(&person, "put k v");
+        ok(&operator, "access logins -o json").document()["logins"].as_array().unwrap().len() > 2
+    });
+}
+
+#[test]
 fn a_person_logs_in_writes_is_named_in_the_trail_and_loses_access_with_the_group() {
     let Some(mut provider) = Provider::start() else { return };
     let mut cluster = company(&provider);

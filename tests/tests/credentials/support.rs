@@ -99,9 +99,14 @@ impl TokenSigner {
     }
 
     pub(crate) fn token(&self, subject: &str, audience: &str, lifetime_s: u64) -> String {
+        self.sign(json!({"sub": subject, "aud": audience, "exp": now_s() + lifetime_s}))
+    }
+
+    /// A token with these claims, its issuer and a unique ID.
+    pub(crate) fn sign(&self, mut claims: Value) -> String {
         let encode = |part: Value| BASE64_URL_SAFE_NO_PAD.encode(part.to_string());
-        let unique = micros_from_now(Duration::ZERO);
-        let claims = json!({"iss": ISSUER_URL, "sub": subject, "aud": audience, "exp": now_s() + lifetime_s, "jti": unique});
+        claims["iss"] = ISSUER_URL.into();
+        claims["jti"] = micros_from_now(Duration::ZERO).into();
         let signed = format!("{}.{}", encode(json!({"alg": "EdDSA"})), encode(claims));
         format!("{signed}.{}", BASE64_URL_SAFE_NO_PAD.encode(self.0.sign(signed.as_bytes()).unwrap()))
     }

@@ -1,7 +1,7 @@
 //! Issuers, which are identity providers and certificate authorities, and the rules that map their tokens and certificates to
 //! principals.
 
-use quorate_client::{Access, AccessChange, Bytes, Client, Issuer, LoginRule};
+use quorate_client::{Access, AccessChange, Bytes, Client, Error, Issuer, LoginRule};
 use quorate_core::login::validate_key_set;
 
 use super::credentials::without_keys;
@@ -34,6 +34,10 @@ pub struct IssuerChange {
     pub key_in_audience: Option<bool>,
     /// The OAuth client ID with which people log in.
     pub client_id: Option<String>,
+    /// The client secret, which anyone who can reach the cluster can read. An empty one removes it, as does a new URL or client ID.
+    pub client_secret: Option<String>,
+    /// Whether a person may choose among their principals. By default, a new issuer for people allows it if all nodes support it.
+    pub allows_choice: Option<bool>,
     /// The scopes that people request, separated by spaces.
     pub scopes: Option<String>,
     /// The certificates of a CA, in DER.
@@ -48,7 +52,16 @@ pub async fn change_issuer(client: &Client, new: &IssuerChange) -> Result<Access
         // Checked here too, so that no node ever sees a private key.
         validate_key_set(keys)?;
     }
-    change(client, |now| with_change(now, new)).await
+    match change(client, |now| with_change(now, new)).await {
+        // The default must not make the command fail during an upgrade.
+        Err(AccessError::Client(Error::Rejected(why)))
+            if why.reason == "nodes_too_old" && new.allows_choice.is_none() =>
+        {
+            let without = IssuerChange { allows_choice: Some(false), ..new.clone() };
+            change(client, |now| with_change(now, &without)).await
+        }
+        changed => changed,
+    }
 }
 
 /// Enables an issuer that a restore has disabled, with all of its rules.
@@ -94,6 +107,7 @@ fn with_change(now: &Access, new: &IssuerChange) -> Result<AccessChange, AccessE
     let known = now.issuers.iter().find(|issuer| issuer.name == new.issuer);
     let mut issuer =
         known.cloned().unwrap_or_else(|| Issuer { name: new.issuer.clone(), ..Issuer::default() });
+    issuer.allows_choice |= known.is_none() && new.client_id.is_some() && now.supports_client_options;
     new.apply_to(&mut issuer);
     if issuer.url.is_empty() && issuer.certificates.is_empty() {
         return Err(match named(now, &new.issuer) {
@@ -126,7 +140,12 @@ impl IssuerChange {
     fn apply_to(&self, issuer: &mut Issuer) {
         // The audience of an ID token is its client ID.
         let of_client = self.client_id.clone().filter(|id| *id != issuer.client_id);
+        if of_client.is_some() || self.url.as_ref().is_some_and(|url| *url != issuer.url) {
+            issuer.client_secret.clear();
+        }
+        issuer.allows_choice = self.allows_choice.unwrap_or(issuer.allows_choice);
         for (given, kept) in [
+            (&self.client_secret, &mut issuer.client_secret),
             (&self.url, &mut issuer.url),
             (&self.audience.clone().or(of_client), &mut issuer.audience),
             (&self.client_id, &mut issuer.client_id),
@@ -192,6 +211,30 @@ mod tests {
         assert_eq!(without_rules(&two, |_, rule| rule.principal == "ci:other"), one.issuers);
         assert_eq!(without_rules(&two, |_, _| true)[0].rules, []);
         assert_eq!(without_rules(&two, |_, _| false), []);
+    }
+
+    #[test]
+    fn a_client_secret_stays_with_its_client_and_provider() {
+        let people = IssuerChange { client_id: Some("a".into()), ..first() };
+        let now =
+            apply(&Access::default(), &IssuerChange { client_secret: Some("s".into()), ..people.clone() });
+        let secret_after = |change| apply(&now, &change).issuers.remove(0).client_secret;
+        assert_eq!(secret_after(IssuerChange { scopes: Some("email".into()), ..people.clone() }), "s");
+        assert_eq!(
+            secret_after(IssuerChange { url: Some("https://b.example".into()), ..people.clone() }),
+            ""
+        );
+        assert_eq!(secret_after(IssuerChange { client_id: Some("b".into()), ..people }), "");
+    }
+
+    #[test]
+    fn only_a_new_issuer_allows_a_choice_by_default() {
+        let people = IssuerChange { client_id: Some("a".into()), ..first() };
+        let upgraded = |access| Access { supports_client_options: true, ..access };
+        assert!(apply(&upgraded(Access::default()), &people).issuers[0].allows_choice);
+        let earlier = upgraded(apply(&Access::default(), &people));
+        let changed = IssuerChange { scopes: Some("email".into()), ..people };
+        assert!(!apply(&earlier, &changed).issuers[0].allows_choice);
     }
 
     #[test]

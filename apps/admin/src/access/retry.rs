@@ -26,6 +26,10 @@ pub async fn change(
         if !now.supports_sso && (!wanted.revoked_keys.is_empty() || wanted.issuers.iter().any(is_new)) {
             return Err(AccessError::NodesTooOld);
         }
+        let has_options = |issuer: &Issuer| !issuer.client_secret.is_empty() || issuer.allows_choice;
+        if !now.supports_client_options && wanted.issuers.iter().any(has_options) {
+            return Err(AccessError::NodesTooOld);
+        }
         // Without an answer it was perhaps done: that shows when it is decided again.
         if let Err(error) = client.change_access(wanted).await {
             match &error {

@@ -1,5 +1,7 @@
 //! `quorate access issuer`: the identity providers and certificate authorities that vouch for people and jobs.
 
+mod client_options;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -13,6 +15,7 @@ use quorate_client::{Bytes, ClaimPattern, Issuer, LoginRule};
 use quorate_core::login::{KeySetError, validate_key_set};
 use serde::Serialize;
 
+use self::client_options::{ClientOptions, SECRET_WARNING};
 use crate::error::CliError;
 use crate::output::{Table, text};
 use crate::session::Session;
@@ -90,6 +93,8 @@ pub(super) struct AddArgs {
     /// OAuth client ID with which people log in through the device flow
     #[arg(long, value_name = "ID", conflicts_with = "key_in_audience", value_parser = NonEmptyStringValueParser::new())]
     client_id: Option<String>,
+    #[command(flatten)]
+    client: ClientOptions,
     /// Scope that people request; may be repeated [default: those of profile, email, groups and offline_access that the provider
     /// supports]
     #[arg(long = "scope", value_name = "SCOPE")]
@@ -142,6 +147,8 @@ struct Shown {
     scopes: Vec<String>,
     /// The subjects of a CA's certificates.
     certificates: Vec<String>,
+    has_client_secret: bool,
+    allows_choice: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -160,6 +167,9 @@ pub(super) async fn run(session: &Session, command: &Command) -> Result<Document
             remove_issuer_rules(&session.client, issuer, name.as_deref()).await?
         }
     };
+    if matches!(command, Command::Add(args) if args.client.public_client_secret.is_some()) {
+        session.output.warn(SECRET_WARNING);
+    }
     for warning in access.issuers.iter().filter_map(problem_with_keys) {
         session.output.warn(&warning);
     }
@@ -201,6 +211,8 @@ impl AddArgs {
             key_in_audience: (self.key_in_audience || self.no_key_in_audience)
                 .then_some(self.key_in_audience),
             client_id,
+            client_secret: self.client.client_secret()?,
+            allows_choice: self.client.allows_choice(),
             scopes: (!self.scopes.is_empty()).then(|| self.scopes.join(" ")),
             certificates: self.ca_file.as_deref().map(read_ca).transpose()?,
             rule: name.map(|principal| LoginRule { principal, claims }),
@@ -231,6 +243,8 @@ impl Shown {
             client_id: Some(issuer.client_id.clone()).filter(|id| !id.is_empty()),
             scopes: issuer.scopes.split_whitespace().map(str::to_owned).collect(),
             certificates: issuer.certificates.iter().map(|der| subject_of(der)).collect(),
+            has_client_secret: !issuer.client_secret.is_empty(),
+            allows_choice: issuer.allows_choice,
         }
     }
 }
@@ -251,7 +265,13 @@ pub(super) fn table(document: &Document) -> String {
                 &format!("certificates of {}", issuer.certificates.join("; ")),
             ]),
             (true, Some(id)) => {
-                issuers.row([&issuer.name, &issuer.url, &audience, &format!("people, with client ID {id}")])
+                let secret = if issuer.has_client_secret { " and a public secret" } else { "" };
+                issuers.row([
+                    &issuer.name,
+                    &issuer.url,
+                    &audience,
+                    &format!("people, with client ID {id}{secret}"),
+                ])
             }
             (true, None) => issuers.row([&issuer.name, &issuer.url, &audience, "jobs"]),
         }
@@ -285,7 +305,8 @@ mod tests {
         let expected = concat!(
             r#"{"schema": 1,"kind": "issuers","issuers": [{"name": "ci","url": "https://ci.example","audience": "","#,
             r#""keys_url": null,"keys_kept": false,"key_in_audience": false,"#,
-            r#""rules": [{"principal": "ci:app","claims": ["sub=a=b"]}],"client_id": null,"scopes": [],"certificates": []}],"#,
+            r#""rules": [{"principal": "ci:app","claims": ["sub=a=b"]}],"client_id": null,"scopes": [],"certificates": [],"#,
+            r#""has_client_secret": false,"allows_choice": false}],"#,
             r#""disabled": []}"#
         );
         let document = Document { issuers: vec![Shown::of(&issuer)], disabled: Vec::new() };

@@ -1,22 +1,25 @@
-//! The OAuth 2.0 device flow (RFC 8628), by which a person confirms a login in a browser, and the refresh of its tokens.
+//! The OAuth 2.0 device flow (RFC 8628), by which a person confirms a login in a browser.
 
 use std::time::Duration;
 
-use quorate_core::login::{Provider, is_same_issuer, validate_url};
-use reqwest::header::{ACCEPT, CONTENT_TYPE};
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use oauth2::{
+    DeviceAuthorizationUrl, PkceCodeChallenge, PkceCodeVerifier, Scope, StandardDeviceAuthorizationResponse,
+    TokenResponse as _,
+};
+use quorate_core::login::{Provider, is_same_issuer};
+use serde::Deserialize;
 use zeroize::Zeroizing;
 
 use super::error::ProviderError;
-use crate::http::{self, HttpError};
+use super::oauth::{HTTP_ERROR, Registration, Tokens, Transport, endpoint, failure};
+use super::refresh::Refresh;
+use crate::http;
 
 /// The scopes that are requested besides `openid`, as far as the provider lists them.
 const USUAL_SCOPES: [&str; 4] = ["profile", "email", "groups", "offline_access"];
 
-/// The default time between two polls, and its increase when the provider asks for one (RFC 8628 §3.5).
-const INTERVAL_S: u64 = 5;
+/// The least time between two polls, whatever the provider allows.
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What a person must do to confirm a login.
 #[derive(Debug, Clone)]
@@ -25,14 +28,6 @@ pub struct Confirmation {
     pub url: String,
     /// The code that the page asks for or shows.
     pub code: String,
-}
-
-/// What is needed to get a person's next ID token.
-#[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Refresh {
-    pub(super) token_endpoint: String,
-    client_id: String,
-    refresh_token: String,
 }
 
 #[derive(Deserialize)]
@@ -44,30 +39,11 @@ struct Metadata {
     scopes_supported: Vec<String>,
 }
 
-/// Some providers write the numbers as strings, and name the page differently.
-#[derive(Deserialize)]
-struct DeviceCode {
-    device_code: String,
-    user_code: String,
-    #[serde(alias = "verification_url")]
-    verification_uri: String,
-    verification_uri_complete: Option<String>,
-    #[serde(default)]
-    expires_in: Value,
-    #[serde(default)]
-    interval: Value,
-}
-
-#[derive(Deserialize)]
-struct Tokens {
-    id_token: Option<String>,
-    refresh_token: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct Refusal {
-    error: String,
-    error_description: Option<String>,
+struct DeviceFlow {
+    registration: Registration,
+    device_endpoint: String,
+    scopes: Vec<String>,
+    transport: Transport,
 }
 
 /// Runs the flow to its end, and returns the ID token. `show` tells the person what to do.
@@ -75,81 +51,138 @@ pub(super) async fn authorise(
     provider: &Provider,
     show: impl FnOnce(&Confirmation),
 ) -> Result<(Zeroizing<String>, Option<Refresh>), ProviderError> {
-    let place = format!("{}/.well-known/openid-configuration", provider.url.trim_end_matches('/'));
-    let metadata: Metadata = http::json(http::client(0)?.get(place)).await?;
-    if !is_same_issuer(&provider.url, &metadata.issuer) {
-        return Err(ProviderError::OtherIssuer(metadata.issuer));
-    }
-    let usual =
-        USUAL_SCOPES.into_iter().filter(|scope| metadata.scopes_supported.iter().any(|known| known == scope));
-    let mut scopes: Vec<&str> =
-        if provider.scopes.is_empty() { usual.collect() } else { provider.scopes.split(' ').collect() };
-    if !scopes.contains(&"openid") {
-        scopes.insert(0, "openid");
-    }
-    let client_id = ("client_id", provider.client_id.as_str());
-    let endpoint = metadata.device_authorization_endpoint.ok_or(ProviderError::NoDeviceFlow)?;
-    let code: DeviceCode = post(&endpoint, &[client_id, ("scope", &scopes.join(" "))]).await?;
-    let url = code.verification_uri_complete.clone().unwrap_or_else(|| code.verification_uri.clone());
-    show(&Confirmation { url, code: code.user_code.clone() });
-    let lifetime = Duration::from_secs(seconds(&code.expires_in).unwrap_or(600));
-    let tokens = tokio::time::timeout(lifetime, poll(&metadata.token_endpoint, client_id, &code)).await;
-    let Tokens { id_token, refresh_token } = tokens.map_err(|_| ProviderError::CodeExpired)??;
-    let (token_endpoint, client_id) = (metadata.token_endpoint, provider.client_id.clone());
-    let refresh = refresh_token.map(|refresh_token| Refresh { token_endpoint, client_id, refresh_token });
-    Ok((id_token.ok_or(ProviderError::NoIdToken)?.into(), refresh))
+    let flow = DeviceFlow::discover(provider).await?;
+    let (code, verifier) = flow.start().await?;
+    let url = code.verification_uri_complete().map_or(&**code.verification_uri(), |url| url.secret());
+    show(&Confirmation { url: url.clone(), code: code.user_code().secret().clone() });
+    let tokens = flow.poll(&code, verifier).await?;
+    let mut refresh = tokens.refresh_token().map(|token| Refresh {
+        registration: flow.registration,
+        refresh_token: token.secret().clone(),
+        scopes: flow.scopes,
+    });
+    let id_token = match (tokens.extra_fields().id_token.clone(), &mut refresh) {
+        (Some(token), _) => token.into(),
+        // OpenID Connect does not cover the device flow, so some providers issue an ID token only on a refresh.
+        (None, Some(refresh)) => refresh.id_token().await?,
+        (None, None) => return Err(ProviderError::NoIdToken),
+    };
+    Ok((id_token, refresh))
 }
 
-async fn poll(endpoint: &str, client_id: (&str, &str), code: &DeviceCode) -> Result<Tokens, ProviderError> {
-    let grant = ("grant_type", "urn:ietf:params:oauth:grant-type:device_code");
-    let mut interval_s = seconds(&code.interval).unwrap_or(INTERVAL_S).max(1);
-    loop {
-        tokio::time::sleep(Duration::from_secs(interval_s)).await;
-        match post(endpoint, &[grant, client_id, ("device_code", &code.device_code)]).await {
-            Err(ProviderError::Refused { error, .. }) if error == "authorization_pending" => {}
-            Err(ProviderError::Refused { error, .. }) if error == "slow_down" => {
-                interval_s = interval_s.saturating_add(INTERVAL_S)
+impl Metadata {
+    fn device_endpoint(&self) -> Option<String> {
+        // GitLab has the endpoint, but does not list it.
+        let of_gitlab =
+            || Some(format!("{}/oauth/authorize_device", self.token_endpoint.strip_suffix("/oauth/token")?));
+        self.device_authorization_endpoint.clone().or_else(of_gitlab)
+    }
+
+    fn scopes(&self, configured: &str) -> Vec<String> {
+        let is_supported = |scope: &&str| self.scopes_supported.iter().any(|known| known == scope);
+        let mut scopes: Vec<&str> = match configured.is_empty() {
+            true => USUAL_SCOPES.into_iter().filter(is_supported).collect(),
+            false => configured.split_whitespace().collect(),
+        };
+        if !scopes.contains(&"openid") {
+            scopes.insert(0, "openid");
+        }
+        scopes.into_iter().map(str::to_owned).collect()
+    }
+}
+
+impl DeviceFlow {
+    async fn discover(provider: &Provider) -> Result<Self, ProviderError> {
+        let place = format!("{}/.well-known/openid-configuration", provider.url.trim_end_matches('/'));
+        let metadata: Metadata = http::json(http::client(0)?.get(place)).await?;
+        if !is_same_issuer(&provider.url, &metadata.issuer) {
+            return Err(ProviderError::OtherIssuer(metadata.issuer));
+        }
+        Ok(Self {
+            device_endpoint: metadata.device_endpoint().ok_or(ProviderError::NoDeviceFlow)?,
+            scopes: metadata.scopes(&provider.scopes),
+            transport: Transport::new()?,
+            registration: Registration {
+                token_endpoint: metadata.token_endpoint,
+                client_id: provider.client_id.clone(),
+                client_secret: provider.client_secret.clone(),
+            },
+        })
+    }
+
+    /// Requests a code, with PKCE (RFC 7636) if the provider demands it.
+    ///
+    /// No standard defines PKCE for this flow, and the metadata does not say where it applies. A provider that ignores the
+    /// challenge may reject the verifier (RFC 9700 §2.1.1), and would do so only after the person has confirmed.
+    async fn start(
+        &self,
+    ) -> Result<(StandardDeviceAuthorizationResponse, Option<PkceCodeVerifier>), ProviderError> {
+        match self.request_code(None).await {
+            Err(ProviderError::Refused { error, .. }) if error == "invalid_request" => {
+                let (challenge, verifier) = PkceCodeChallenge::new_random_sha256();
+                Ok((self.request_code(Some(challenge)).await?, Some(verifier)))
             }
-            Err(ProviderError::Refused { error, .. }) if error == "expired_token" => {
-                return Err(ProviderError::CodeExpired);
+            Err(ProviderError::Refused { error, .. }) if error.starts_with(&format!("{HTTP_ERROR}404")) => {
+                Err(ProviderError::NoDeviceFlow)
             }
-            Err(ProviderError::Http(HttpError::Request(_))) => interval_s = interval_s.saturating_mul(2),
-            result => return result,
+            code => Ok((code?, None)),
         }
+    }
+
+    async fn request_code(
+        &self,
+        challenge: Option<PkceCodeChallenge>,
+    ) -> Result<StandardDeviceAuthorizationResponse, ProviderError> {
+        let url = DeviceAuthorizationUrl::from_url(endpoint(&self.device_endpoint)?);
+        let client = self.registration.client()?.set_device_authorization_url(url);
+        let mut request =
+            client.exchange_device_code().add_scopes(self.scopes.iter().cloned().map(Scope::new));
+        if let Some(challenge) = &challenge {
+            request = request
+                .add_extra_param("code_challenge", challenge.as_str())
+                .add_extra_param("code_challenge_method", challenge.method().as_str());
+        }
+        request.request_async(&self.transport).await.map_err(failure)
+    }
+
+    async fn poll(
+        &self,
+        code: &StandardDeviceAuthorizationResponse,
+        verifier: Option<PkceCodeVerifier>,
+    ) -> Result<Tokens, ProviderError> {
+        let client = self.registration.client()?;
+        let mut request = client.exchange_device_access_token(code);
+        if let Some(verifier) = verifier {
+            request = request.add_extra_param("code_verifier", verifier.into_secret());
+        }
+        let sleep = |interval: Duration| tokio::time::sleep(interval.max(MIN_INTERVAL));
+        request.request_async(&self.transport, sleep, None).await.map_err(failure)
     }
 }
 
-impl Refresh {
-    /// Gets a new ID token, which lists the person's current groups. The provider may replace the refresh token.
-    pub(super) async fn id_token(&mut self) -> Result<Zeroizing<String>, ProviderError> {
-        let form = [
-            ("grant_type", "refresh_token"),
-            ("client_id", &self.client_id),
-            ("refresh_token", &self.refresh_token),
-        ];
-        let Tokens { id_token, refresh_token } = post(&self.token_endpoint, &form).await?;
-        if let Some(next) = refresh_token {
-            self.refresh_token = next;
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn metadata(token_endpoint: &str) -> Metadata {
+        Metadata {
+            issuer: String::new(),
+            token_endpoint: token_endpoint.to_owned(),
+            device_authorization_endpoint: None,
+            scopes_supported: ["api", "email", "openid"].map(str::to_owned).into(),
         }
-        id_token.map(Zeroizing::new).ok_or(ProviderError::NoIdToken)
     }
-}
 
-fn seconds(value: &Value) -> Option<u64> {
-    value.as_u64().or_else(|| value.as_str()?.parse().ok())
-}
+    #[test]
+    fn the_unlisted_endpoint_of_gitlab_is_found() {
+        let found = metadata("https://gitlab.example/oauth/token").device_endpoint();
+        assert_eq!(found.unwrap(), "https://gitlab.example/oauth/authorize_device");
+        assert_eq!(metadata("https://sso.example/token").device_endpoint(), None);
+    }
 
-async fn post<T: DeserializeOwned>(endpoint: &str, form: &[(&str, &str)]) -> Result<T, ProviderError> {
-    validate_url(endpoint)?;
-    let body = url::form_urlencoded::Serializer::new(String::new()).extend_pairs(form).finish();
-    let request = http::client(0)?.post(endpoint).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
-    let (status, body) = http::send(request.header(ACCEPT, "application/json").body(body)).await?;
-    // Some providers refuse with status 200.
-    match serde_json::from_slice(&body) {
-        Ok(Refusal { error, error_description }) => {
-            Err(ProviderError::Refused { error, description: error_description })
-        }
-        Err(_) if status.is_success() => Ok(serde_json::from_slice(&body).map_err(HttpError::Json)?),
-        Err(_) => Err(HttpError::Status(status).into()),
+    #[test]
+    fn only_supported_scopes_are_requested_by_default() {
+        assert_eq!(metadata("").scopes(""), ["openid", "email"]);
+        assert_eq!(metadata("").scopes("roles  email"), ["openid", "roles", "email"]);
     }
 }

@@ -32,6 +32,12 @@ pub enum LoginError {
     NoNewToken,
     #[error("{} is not the record of a login", .0.display())]
     State(PathBuf),
+    #[error("{} is not used, because it belongs to another user or others can write it", .0.display())]
+    Foreign(PathBuf),
+    #[error("the login is for the cluster {0}, and is not renewed through another")]
+    OtherCluster(String),
+    #[error("another process has been renewing the login for too long")]
+    Locked,
 }
 
 /// The device flow, or a refresh, failed.
@@ -52,6 +58,8 @@ pub enum ProviderError {
     CodeExpired,
     #[error("it issued no ID token")]
     NoIdToken,
+    #[error("its response is invalid: {0}")]
+    Invalid(String),
 }
 
 impl From<FileError> for LoginError {

@@ -4,6 +4,8 @@
 
 mod device;
 mod error;
+mod oauth;
+mod refresh;
 mod renewal;
 mod source;
 mod state;
@@ -107,7 +109,9 @@ impl TokenLogin {
     pub async fn log_in(mut self, client: &Client, now: Micros) -> Result<LoggedIn, LoginError> {
         let token = match self.token {
             Some(token) => token,
-            None => self.source.token(&audience_for(client.cluster().as_ref(), &self.key.id()?)).await?,
+            None => {
+                self.source.token(&audience_for(client.cluster().as_ref(), &self.key.id()?), None).await?
+            }
         };
         let mut state = State::new(self.source);
         let (login, other_principals) = state.log_in(client, &self.key, &token, now).await?;
@@ -171,5 +175,25 @@ mod tests {
         renewed.save(&one.1).unwrap();
         assert_eq!(key_for(TOKENS[1], &contexts).unwrap(), one);
         assert!(key_for("secret", &contexts).is_err());
+    }
+
+    #[test]
+    fn the_state_of_an_earlier_release_is_read_unless_others_can_write_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let key_file = dir.path().join("a.api-key");
+        let path = State::path(&key_file);
+        let source =
+            r#"{"provider":{"token_endpoint":"https://sso.example/t","client_id":"c","refresh_token":"r"}}"#;
+        fs::write(
+            &path,
+            format!(r#"{{"source":{source},"token":"","renew_at":1,"expires_at":2,"problem":null}}"#),
+        )
+        .unwrap();
+        let with_mode = |mode| {
+            fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(mode)).unwrap();
+            State::load(&key_file)
+        };
+        assert!(matches!(with_mode(0o600), Ok(State { source: Source::Provider(_), cluster: None, .. })));
+        assert!(matches!(with_mode(0o620), Err(LoginError::Foreign(_))));
     }
 }

@@ -1,7 +1,7 @@
 //! Where a login gets its tokens.
 
 use std::env;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -9,8 +9,8 @@ use quorate_client::files::read_text;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use super::device::Refresh;
 use super::error::LoginError;
+use super::refresh::Refresh;
 use crate::{http, variables};
 
 const GITHUB_URL: &str = "ACTIONS_ID_TOKEN_REQUEST_URL";
@@ -61,11 +61,16 @@ impl Source {
         })
     }
 
-    /// The current or next token. `audience` is requested where the source offers that choice.
-    pub(super) async fn token(&mut self, audience: &str) -> Result<Zeroizing<String>, LoginError> {
+    /// The current or next token. `audience` is requested where the source offers that choice, and a command
+    /// runs in `directory`.
+    pub(super) async fn token(
+        &mut self,
+        audience: &str,
+        directory: Option<&Path>,
+    ) -> Result<Zeroizing<String>, LoginError> {
         match self {
             Self::Exhausted | Self::Variable | Self::File(_) => self.read()?.ok_or(LoginError::NoNewToken),
-            Self::Command(command) => run(command, audience).await,
+            Self::Command(command) => run(command, audience, directory).await,
             Self::GitHub => {
                 let (url, bearer) =
                     variable(GITHUB_URL).zip(variable(GITHUB_TOKEN)).ok_or(LoginError::NoNewToken)?;
@@ -73,7 +78,10 @@ impl Source {
             }
             Self::Provider(refresh) => {
                 let token = refresh.id_token().await;
-                token.map_err(|problem| LoginError::Provider { url: refresh.token_endpoint.clone(), problem })
+                token.map_err(|problem| LoginError::Provider {
+                    url: refresh.registration.token_endpoint.clone(),
+                    problem,
+                })
             }
         }
     }
@@ -87,9 +95,16 @@ async fn ask_github(url: &str, bearer: &str, audience: &str) -> Result<Zeroizing
     Ok(Zeroizing::new(response.value))
 }
 
-async fn run(command: &str, audience: &str) -> Result<Zeroizing<String>, LoginError> {
+async fn run(
+    command: &str,
+    audience: &str,
+    directory: Option<&Path>,
+) -> Result<Zeroizing<String>, LoginError> {
     let mut shell = tokio::process::Command::new("sh");
     shell.arg("-c").arg(command).env("AUDIENCE", audience).stdin(Stdio::null()).kill_on_drop(true);
+    if let Some(directory) = directory {
+        shell.current_dir(if directory.is_dir() { directory } else { Path::new("/") });
+    }
     let output = tokio::time::timeout(COMMAND_TIMEOUT, shell.output()).await;
     let output = output
         .map_err(|_| LoginError::Command(format!("it did not end within {} s", COMMAND_TIMEOUT.as_secs())))?;

@@ -1,6 +1,10 @@
 //! The file beside a login's key that says when and how the login is renewed. It can hold a refresh token, so it is private.
+//!
+//! The Go client reads and writes the same file (`client/go/internal/login`).
 
-use std::fs;
+use std::fs::{self, File};
+use std::io::Read as _;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -27,6 +31,10 @@ pub(super) struct State {
     pub(super) expires_at: u64,
     /// Why the last renewal failed.
     pub(super) problem: Option<String>,
+    /// The origin of the cluster. Earlier releases did not save it.
+    pub(super) cluster: Option<String>,
+    /// The directory in which a token command runs: that of the login, because a renewal can start in an untrusted one.
+    pub(super) directory: Option<PathBuf>,
 }
 
 /// A name for a token that does not reveal it.
@@ -36,8 +44,21 @@ pub(super) fn name_of(token: &str) -> Result<String, LoginError> {
 }
 
 impl State {
-    pub(super) const fn new(source: Source) -> Self {
-        Self { source, token: String::new(), renew_at: 0, expires_at: 0, problem: None }
+    pub(super) fn new(source: Source) -> Self {
+        let needs_directory = matches!(source, Source::Command(_));
+        let directory = needs_directory.then(|| {
+            let current = std::env::current_dir().ok().filter(|directory| directory.to_str().is_some());
+            current.unwrap_or_else(|| "/".into())
+        });
+        Self {
+            source,
+            token: String::new(),
+            renew_at: 0,
+            expires_at: 0,
+            problem: None,
+            cluster: None,
+            directory,
+        }
     }
 
     pub(super) fn path(key_file: &Path) -> PathBuf {
@@ -46,7 +67,14 @@ impl State {
 
     pub(super) fn load(key_file: &Path) -> Result<Self, LoginError> {
         let path = Self::path(key_file);
-        let bytes = Zeroizing::new(fs::read(&path).map_err(FileError::io("read", &path))?);
+        let mut file = File::open(&path).map_err(FileError::io("read", &path))?;
+        let metadata = file.metadata().map_err(FileError::io("read", &path))?;
+        // The file can name a command, which must not run with another user's privileges.
+        if metadata.uid() != rustix::process::geteuid().as_raw() || metadata.mode() & 0o022 != 0 {
+            return Err(LoginError::Foreign(path));
+        }
+        let mut bytes = Zeroizing::new(Vec::new());
+        file.read_to_end(&mut bytes).map_err(FileError::io("read", &path))?;
         serde_json::from_slice(&bytes).map_err(|_| LoginError::State(path))
     }
 
@@ -76,6 +104,7 @@ impl State {
                 _ => error.into(),
             })?;
         self.expires_at = login.expires_at.get();
+        self.cluster = Some(client.cluster().to_string());
         let margin =
             (self.expires_at.saturating_sub(now.get()) / 3).min(RENEW_BEFORE.as_secs() * Micros::PER_SECOND);
         (self.renew_at, self.problem) = (self.expires_at.saturating_sub(margin), None);
