@@ -18,6 +18,7 @@ import (
 
 	"github.com/quorate/quorate/client/go/internal/formats"
 	"github.com/quorate/quorate/client/go/internal/keyring"
+	"github.com/quorate/quorate/client/go/internal/login"
 	"github.com/quorate/quorate/client/go/internal/routing"
 	"github.com/quorate/quorate/client/go/internal/trust"
 )
@@ -31,6 +32,8 @@ type Client struct {
 	pool    *routing.Pool
 	store   trust.Store
 	members *memberTracker
+	// renewer is nil unless the API key can be that of a login.
+	renewer *login.Renewer
 	// ledgers maps a name to its *Ledger.
 	ledgers sync.Map
 
@@ -52,6 +55,9 @@ func New(opts ...Option) (*Client, error) {
 	var ctx context.Context
 	ctx, c.stop = context.WithCancel(context.Background())
 	c.background.Go(func() { c.members.exchangeEvidence(ctx) })
+	if c.renewer != nil {
+		c.background.Go(func() { c.renewer.Run(ctx) })
+	}
 	if c.options.crossCheck > 0 {
 		c.background.Go(func() { c.crossCheck(ctx) })
 	}
@@ -83,6 +89,7 @@ func (c *Client) open() error {
 		return err
 	}
 	c.cluster, o.Timeout = policy.Cluster, cmp.Or(o.Timeout, defaultTimeout)
+	c.renewer = c.newRenewer(keys)
 	if o.EvidenceDir == "" && o.TrustDir != "" {
 		o.EvidenceDir = filepath.Join(o.TrustDir, "..", "evidence")
 	}
@@ -100,7 +107,7 @@ func (c *Client) open() error {
 }
 
 // Close closes the connections. Calls in flight fail with [ErrClosed]. Everything that a call has returned is already in the trust
-// store.
+// store. Close waits for an identity provider's response, so that a new refresh token is not lost.
 func (c *Client) Close() error {
 	c.stop()
 	err := c.pool.Close()

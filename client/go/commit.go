@@ -2,6 +2,7 @@ package quorate
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -108,6 +109,15 @@ func (l *Ledger) commit(ctx context.Context, call *routing.Call, request *format
 	var signer *apikey.Key
 	var signature []byte
 	writes, preconditions := encodeWrites(request.Writes), encodePreconditions(request.Preconditions)
+	// A login announces its key in the system ledger before it has a principal.
+	principal := l.client.options.Principal
+	if l.name == formats.SystemLedger {
+		principal = ""
+	}
+	if principal != "" {
+		// A leader of an earlier release rejects this, and so cannot write as another principal.
+		preconditions = append(preconditions, &pb.Precondition{Condition: &pb.Precondition_ActAs{ActAs: principal}})
+	}
 	s, got, err := exchange(ctx, l, call,
 		func(ctx context.Context, node pb.LedgerClient, s *session, opt grpc.CallOption) (*pb.CommitResponse, error) {
 			// The key can change only while no attempt can have been committed.
@@ -126,6 +136,7 @@ func (l *Ledger) commit(ctx context.Context, call *routing.Call, request *format
 	if err != nil {
 		return nil, err
 	}
+	request.Author = cmp.Or(principal, request.Author)
 	tx, err := verify.Commit(s.checkpoint.Tree, request, since, got)
 	if errors.Is(err, verify.ErrOtherWrites) && got.Known {
 		// An earlier call may have sent the same values with other salts, so the digests do not decide.

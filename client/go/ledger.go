@@ -67,6 +67,9 @@ func (l *Ledger) prepare(ctx context.Context) (*certifier, error) {
 	if c := l.certifier.Load(); c == nil && !formats.IsLedgerName(l.name) {
 		return nil, invalid("%q is not a ledger name: use 1 to 64 lowercase letters, digits, dots, underscores and hyphens", l.name)
 	}
+	if renewer := l.client.renewer; renewer != nil {
+		renewer.Wait(ctx)
+	}
 	members, err := l.client.members.policy(ctx)
 	if c := l.certifier.Load(); err != nil || (c != nil && c.members == members) {
 		return c, err

@@ -35,7 +35,8 @@ func (o *options) require(option string, isValid bool) {
 // FromEnvironment reads the QUORATE_* environment variables and the saved contexts, as the command line does, and shares its trust
 // store. Without this option, the client reads no variables and no configuration.
 //
-// The client reloads the CA certificate, client certificate and API key when their files change.
+// The client reloads the CA certificate, client certificate and API key when their files change, and renews a login that
+// `quorate login` has saved.
 func FromEnvironment() Option { return func(o *options) { o.readsEnvironment = true } }
 
 // WithSavedContext is like [FromEnvironment], but selects one of the contexts that `quorate context list` shows.
@@ -80,6 +81,15 @@ func WithAPIKey(key string) Option {
 // WithCertificate authenticates with a TLS client certificate.
 func WithCertificate(certificate tls.Certificate) Option {
 	return func(o *options) { o.APIKey, o.Certificate = nil, &certificate }
+}
+
+// WithPrincipal chooses the author of the client's transactions, for a person whose login has several principals. The default is
+// QUORATE_AS with [FromEnvironment], or else the first principal that may make the write.
+func WithPrincipal(name string) Option {
+	return func(o *options) {
+		o.require("WithPrincipal", name != "")
+		o.Principal = name
+	}
 }
 
 // WithTrustDir keeps the accepted checkpoints in a directory, so that the next process detects a rewritten history. Any number of

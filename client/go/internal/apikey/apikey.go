@@ -46,6 +46,12 @@ func Parse(text string) (*Key, error) {
 // Sign signs a request.
 func (k *Key) Sign(message []byte) []byte { return ed25519.Sign(k.private, message) }
 
+// PublicKey returns the public key as the cluster knows it: a SubjectPublicKeyInfo in DER.
+func (k *Key) PublicKey() []byte {
+	der, _ := x509.MarshalPKIXPublicKey(k.private.Public())
+	return der
+}
+
 // Certificate returns a self-signed certificate. Nodes use only its public key.
 func (k *Key) Certificate() (*tls.Certificate, error) {
 	template := &x509.Certificate{

@@ -56,8 +56,8 @@ func SplitEndpoints(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`,"'`, r) })
 }
 
-// contextsFile returns the path of the saved contexts, or "" if the user has none.
-func contextsFile() string {
+// ContextsFile returns the path of the saved contexts, or "" if the user has none.
+func ContextsFile() string {
 	return absolute(cmp.Or(variable("QUORATE_CONFIG"), userPath("XDG_CONFIG_HOME", ".config", "contexts.toml")))
 }
 

@@ -42,7 +42,7 @@ func (s *Settings) ReadEnvironment() error {
 	if err := errors.Join(s.checkNotBlank(), s.readScalars()); err != nil {
 		return err
 	}
-	saved, err := loadContext(contextsFile(), cmp.Or(s.Context, variable("QUORATE_CONTEXT")))
+	saved, err := loadContext(ContextsFile(), cmp.Or(s.Context, variable("QUORATE_CONTEXT")))
 	if err != nil {
 		return err
 	}
@@ -78,6 +78,7 @@ func (s *Settings) ReadEnvironment() error {
 
 func (s *Settings) readScalars() (err error) {
 	s.Ledger = variable("QUORATE_LEDGER")
+	s.Principal = cmp.Or(s.Principal, variable("QUORATE_AS"))
 	s.EvidenceDir = cmp.Or(s.EvidenceDir, variable("QUORATE_EVIDENCE_DIR"))
 	switch value := variable("QUORATE_KNOWN_ONLY"); {
 	case value == "true":

@@ -16,6 +16,7 @@ import (
 type Settings struct {
 	keyring.Config
 	Context, Ledger       string
+	Principal             string
 	Endpoints             []string
 	Policies              [][]byte
 	TrustDir, EvidenceDir string

@@ -176,3 +176,15 @@ func parseCosignerSet(record []byte, cluster string) (epoch uint64, members []Me
 	}
 	return set[1].number, members, nil
 }
+
+// Announcement returns the login record that ties a token to a public key.
+func Announcement(publicKey []byte) []byte { return encode(field{}, field{bytes: publicKey}) }
+
+// AnnouncedKey returns the public key in a login record, or nil if the record is malformed.
+func AnnouncedKey(record []byte) []byte {
+	fields, err := decode(record, bytesField, bytesField)
+	if err != nil {
+		return nil
+	}
+	return fields[2].bytes
+}
