@@ -21,6 +21,8 @@ const MAX_STEPS: usize = 100_000;
 /// How many of a party's logins are considered, newest first.
 const MAX_LOGINS: usize = 64;
 
+const SAME_PERSON: &str = "they are by the same person";
+
 /// The result of counting approvals.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Tally {
@@ -36,7 +38,7 @@ pub(crate) struct Approval {
     /// Every name and key that its party is known by.
     party: BTreeSet<String>,
     /// Whether it names an image's manifest, and not only its configuration.
-    pub(crate) covers_manifest: bool,
+    covers_manifest: bool,
     login: Option<Login>,
 }
 
@@ -81,8 +83,13 @@ impl ApprovalRule {
         Some(Approval { party, covers_manifest: *covers_manifest, login: None })
     }
 
-    /// Counts the parties behind approvals, which are ordered from oldest to newest.
-    pub(crate) fn tally<'a>(&self, approvals: impl IntoIterator<Item = &'a Approval>) -> Tally {
+    /// Counts the parties behind all approvals, and those behind the approvals that name an image's manifest.
+    pub(crate) fn tallies(&self, approvals: &[Approval]) -> [Tally; 2] {
+        [self.tally(approvals), self.tally(approvals.iter().filter(|approval| approval.covers_manifest))]
+    }
+
+    /// The approvals are ordered from oldest to newest.
+    fn tally<'a>(&self, approvals: impl IntoIterator<Item = &'a Approval>) -> Tally {
         let parties = parties(approvals);
         let logins_of = |party: &Vec<&'a Approval>| -> Option<Vec<&'a Login>> {
             let logins: Option<Vec<_>> = party.iter().rev().map(|approval| approval.login.as_ref()).collect();
@@ -93,19 +100,22 @@ impl ApprovalRule {
         let mut search = Search { rule: self, chosen: Vec::new(), best: 0, steps_left: MAX_STEPS };
         search.run(&with_logins, self.count.saturating_sub(certain));
         let found = certain + search.best;
+        if found >= self.count.min(parties.len()) {
+            return Tally { found, doubt: None };
+        }
         let logins = || with_logins.iter().flatten();
-        let doubt_about = |one: &&Login| {
-            logins().filter(|other| other.author != one.author).find_map(|other| self.doubt(one, other))
-        };
-        let is_short = found < self.count.min(parties.len());
-        Tally { found, doubt: is_short.then(|| logins().find_map(doubt_about)).flatten() }
+        let pairs = logins().flat_map(|one| logins().map(move |other| (one, other)));
+        let doubts = pairs
+            .filter(|(one, other)| one.author != other.author)
+            .filter_map(|(one, other)| self.doubt(one, other));
+        // A doubt that could be lifted is the more useful one to report.
+        Tally { found, doubt: doubts.min_by_key(|why| *why == SAME_PERSON) }
     }
 
     /// Why two logins with different authors count as one party, or `None` if they count as two.
     pub(crate) fn doubt(&self, one: &Login, other: &Login) -> Option<&'static str> {
-        const SAME: &str = "they are by the same person";
         if one.key_id == other.key_id {
-            return Some(SAME);
+            return Some(SAME_PERSON);
         }
         let overlap =
             one.other_principals.contains(&other.author) || other.other_principals.contains(&one.author);
@@ -122,7 +132,7 @@ impl ApprovalRule {
             (Ok(one), Ok(other)) if one.provider != other.provider => {
                 Some("they came through different providers or clients, so they may be by the same person")
             }
-            (Ok(one), Ok(other)) => share_a_name(one, other).then_some(SAME),
+            (Ok(one), Ok(other)) => share_a_name(one, other).then_some(SAME_PERSON),
         }
     }
 
@@ -251,6 +261,14 @@ mod tests {
         let bob = by("1", "dev", Some(person("bob")));
         let ada = ["dev sec", "sec dev"].map(|principals| by("2", principals, Some(person("ada"))));
         assert_eq!(rule(false).tally([&bob, &ada[0], &ada[1]]).found, 2);
+    }
+
+    #[test]
+    fn one_person_cannot_approve_a_manifest_alone() {
+        let ada =
+            |key, principals| Approval { covers_manifest: true, ..by(key, principals, Some(person("ada"))) };
+        let approvals = [by("1", "dev", Some(person("bob"))), ada("2", "dev sec"), ada("3", "sec dev")];
+        assert_eq!(rule(false).tallies(&approvals).map(|tally| tally.found), [2, 1]);
     }
 
     #[test]

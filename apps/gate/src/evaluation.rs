@@ -183,10 +183,8 @@ impl Requirements<'_> {
     }
 
     fn require_approvals(&self, rule: &ApprovalRule, decision: &mut Decision) {
-        let approvals = rule.approvals(self.review, self.support);
-        decision.is_manifest_approved =
-            rule.tally(approvals.iter().filter(|it| it.covers_manifest)).found >= rule.count;
-        let Tally { found, doubt } = rule.tally(&approvals);
+        let [Tally { found, doubt }, of_manifest] = rule.tallies(&rule.approvals(self.review, self.support));
+        decision.is_manifest_approved = of_manifest.found >= rule.count;
         if found < rule.count {
             let was_reset = self.review.background.reset_at.is_some();
             let since = if was_reset { " since it was last withdrawn" } else { "" };

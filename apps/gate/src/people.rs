@@ -72,9 +72,7 @@ pub(crate) async fn resolve(
 
 /// Whether doubt lowers the count of all approvals, or of those that name an image's manifest.
 fn has_doubt(rule: &ApprovalRule, review: &Review, support: &Support) -> bool {
-    let approvals = rule.approvals(review, support);
-    let of_manifest = approvals.iter().filter(|approval| approval.covers_manifest);
-    rule.tally(&approvals).doubt.is_some() || rule.tally(of_manifest).doubt.is_some()
+    rule.tallies(&rule.approvals(review, support)).iter().any(|tally| tally.doubt.is_some())
 }
 
 /// The transactions whose logins are worth looking up. The authors take turns, so that one cannot use up the lookups.

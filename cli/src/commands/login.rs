@@ -95,6 +95,12 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         Method::Token(login) => online_as(global, Some(login.key().clone()), async |session| {
             let id = login.key().id()?;
             let done = login.log_in(&session.client, clock::now()).await?;
+            if !done.other_principals.is_empty() {
+                let others = done.other_principals.join(", ");
+                session
+                    .output
+                    .hint(&format!("this login also has the roles of {others}; --as chooses who writes"));
+            }
             let account = Account::of_login(&session.client, done.login, &done.other_principals).await?;
             Ok((id, done.key_file, account, session.client.cluster().to_string()))
         })?,

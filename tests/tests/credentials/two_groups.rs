@@ -62,9 +62,10 @@ fn a_person_chooses_a_group_and_counts_as_one_approver() {
         is_refused(&operator, artifact, "gate.toml", "they are by the same person");
         is_refused(&bob, artifact, "gate.toml", "the same person");
     }
+    ok(&bob, "notarize one");
+    is_refused(&bob, "one", "gate.toml", "reader on _audit");
     ok(&bob, "notarize two");
     ok(&operator, "authenticate two --gate gate.toml");
-    is_refused(&bob, "two", "gate.toml", "reader on _audit");
 
     // Tokens without a common approver group look like two people, unless the policy demands proof.
     let bob_moved = log_in(&cluster, &signer, "moved", "bob", &["sec"]);

@@ -124,8 +124,11 @@ fn a_bad_precondition_names_its_place() {
         CheckedCommit::new(v1::CommitRequest { preconditions, ..commit() }, LIMITS)
     };
     let exists = Some(Condition::MustExist(true));
-    refused(with(precondition(b"", exists)), "key_empty", "preconditions[1].key");
+    refused(with(precondition(b"", exists.clone())), "key_empty", "preconditions[1].key");
     refused(with(precondition(&[0; 1_025], exists)), "key_too_long", "preconditions[1].key");
+    assert_eq!(with(v1::Precondition::acting_as("dev".to_owned())).unwrap().preconditions.len(), 1);
+    let with_key = precondition(b"a", Some(Condition::ActAs("dev".to_owned())));
+    refused(with(with_key), "condition_missing", "preconditions[1]");
     refused(with(precondition(b"a", None)), "condition_missing", "preconditions[1]");
     let untrue = Some(Condition::MustExist(false));
     refused(with(precondition(b"a", untrue)), "condition_false", "preconditions[1].must_exist");
