@@ -9,8 +9,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use quorate_client::quorate_core::text::restore;
-use quorate_client::{ApiKey, ApiKeyError, Client, ClientBuilder, Ledger, Policy};
-use quorate_context::{ContextError, Trust, endpoint_list, variables};
+use quorate_client::{ApiKey, ApiKeyError, Client, ClientBuilder, Error, Ledger, Policy};
+use quorate_context::login::Renewal;
+use quorate_context::{Context, ContextError, Trust, endpoint_list, variables};
+use quorate_time::clock;
 use quorate_trail::Route;
 use tokio::sync::watch;
 
@@ -41,6 +43,8 @@ pub(crate) struct Settings {
     plaintext: bool,
     /// `false` leaves it to the variable.
     known_only: bool,
+    /// `None` leaves it to the variable.
+    act_as: Option<String>,
 }
 
 /// The absolute paths from which those contents were read.
@@ -67,6 +71,15 @@ impl Files {
             builder = builder.reload_api_key_from(path);
         }
         builder
+    }
+
+    /// Renews the login if the key is that of `quorate login`. Each process does so on its own, under a lock that they share.
+    fn renew(&self, builder: ClientBuilder) -> Result<ClientBuilder, Error> {
+        let settings = Context { api_key_file: self.api_key.clone(), ..Context::default() };
+        match Renewal::of(&settings, clock::now) {
+            Some(renewal) => renewal.maintain(builder, warnings::collector()),
+            None => Ok(builder),
+        }
     }
 }
 
@@ -131,7 +144,8 @@ impl Connection {
         self.check_open(py)?;
         let _entered = runtime()?.enter();
         let make = || {
-            let client = self.files.reload(self.builder.clone().on_warning(warnings::collector())).build();
+            let builder = self.files.reload(self.builder.clone().on_warning(warnings::collector()));
+            let client = self.files.renew(builder).and_then(ClientBuilder::build);
             client
                 .map(|client| Arc::new(Made { client, ledgers: Mutex::default(), routes: Mutex::default() }))
         };
@@ -190,6 +204,13 @@ fn builder(py: Python<'_>, settings: Settings) -> PyResult<ClientBuilder> {
     };
     if let Some(limit) = max_age {
         builder = builder.max_age(limit);
+    }
+    let act_as = match settings.act_as {
+        Some(given) => Some(given),
+        None => variables::act_as().map_err(|error| config_error(py, error))?,
+    };
+    if let Some(principal) = act_as {
+        builder = builder.act_as(principal);
     }
     if let Some(pem) = settings.cacert {
         builder = builder.ca_pem(pem);

@@ -44,6 +44,7 @@ class Connection:
         plaintext: bool = False,
         known_only: bool = False,
         max_age: Optional[float] = None,
+        act_as: Optional[str] = None,
     ) -> None:
         settings = _settings.resolve(
             context=context,
@@ -59,6 +60,7 @@ class Connection:
             plaintext=plaintext,
             known_only=known_only,
             max_age=max_age,
+            act_as=act_as,
         )
         self._native = _native.Client(settings)
         if warning := self._native.warning():
@@ -96,6 +98,9 @@ class Client(Connection):
         plaintext: Connect without TLS to endpoints that name no scheme.
         known_only: Refuse ledgers that `trust_dir` does not know yet. ``QUORATE_KNOWN_ONLY=true`` does too.
         max_age: How many seconds old the proof behind a verdict may be. Default: ``QUORATE_MAX_AGE``, or 300.
+        act_as: The principal to write as, if the login has several. Default: ``QUORATE_AS``, or the first that may.
+
+    The client renews a login that ``quorate login`` has saved.
 
     Leaving ``with`` flushes the client and releases its connections. Unlike after `close`, a later call connects again.
     """

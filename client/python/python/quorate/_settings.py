@@ -2,7 +2,7 @@
 
 What belongs to one cluster never meets the endpoints of another. So the default context is not read if the endpoints
 are an argument, and the variables that describe a cluster are not read if a context is an argument. The native part
-reads variables and contexts with the code of the command line, and adds the timeout, age and known-only variables.
+reads variables and contexts with the code of the command line, and adds those that name no file or cluster.
 """
 
 from __future__ import annotations
@@ -37,6 +37,7 @@ def resolve(
     plaintext: bool = False,
     known_only: bool = False,
     max_age: float | None = None,
+    act_as: str | None = None,
 ) -> Settings:
     """Put the settings together and read the files that they name."""
 
@@ -52,6 +53,8 @@ def resolve(
     uses_context = context or (not endpoints and (name or not nodes or not policy))
     file, name = (_contexts_file(), name) if uses_context else (None, None)
     saved = _native.saved_context(file, name, nodes, policies, authority)
+    if not uses_context and not endpoints:
+        saved["api_key_file"] = _saved_login(nodes, policies, authority)
     nodes = nodes or saved["endpoints"]
     if not nodes:
         raise ConfigError(
@@ -86,12 +89,22 @@ def resolve(
         "plaintext": plaintext or saved["plaintext"],
         "known_only": known_only,
         "max_age": max_age,
+        "act_as": act_as,
     }
 
 
 def variable(name: str) -> str | None:
     """Read ``QUORATE_<name>``. An empty one counts as unset, or raises `ConfigError` if that would weaken a check."""
     return _native.variable(f"QUORATE_{name}")
+
+
+def _saved_login(nodes: list[str], policies: list[Path], authority: Path | None) -> Path | None:
+    """Find the key of a login with a token to this cluster. A CI job sets the variables, and then logs in."""
+    try:
+        key = _native.saved_context(_contexts_file(), None, nodes, policies, authority)["api_key_file"]
+        return key if key and key.with_suffix(".login").is_file() else None
+    except (ConfigError, OSError):
+        return None
 
 
 def _identity(

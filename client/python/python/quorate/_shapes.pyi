@@ -40,6 +40,7 @@ class Settings(TypedDict):
     plaintext: bool
     known_only: bool
     max_age: float | None
+    act_as: str | None
 
 class Saved(TypedDict):
     endpoints: list[str]
