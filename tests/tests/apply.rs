@@ -242,13 +242,12 @@ fn the_deployment_guide_has_at_most_twelve_commands_and_a_valid_file() {
     let mut commands = BTreeSet::new();
     for (_, line) in lines.iter().filter(|(kind, _)| kind.starts_with("sh")) {
         for statement in line.split([';', '&', '|']) {
-            match statement.split_whitespace().filter(|word| *word != "do").collect::<Vec<_>>()[..] {
-                [] | ["for" | "done", ..] => {}
-                ["quorate", group @ ("access" | "context" | "sigstore"), command, ..] => {
-                    drop(commands.insert([group, command]))
-                }
-                ["quorate", command, ..] | [command, ..] => drop(commands.insert([command, ""])),
-            }
+            let words: Vec<_> = statement.split_whitespace().filter(|word| *word != "do").collect();
+            commands.insert(match words[..] {
+                [] | ["for" | "done", ..] => continue,
+                ["quorate", group @ ("access" | "context" | "sigstore"), command, ..] => [group, command],
+                ["quorate", command, ..] | [command, ..] => [command, ""],
+            });
         }
     }
     assert!(commands.contains(&["apply", ""]) && commands.len() <= 12, "{commands:?}");

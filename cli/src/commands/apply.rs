@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use quorate_admin::access::can_authenticate;
+use quorate_admin::access::{CLIENT_SECRET_WARNING, can_authenticate};
 use quorate_admin::apply::{self, Action, Change, Declaration, Kind, Options, Plan, Reconciler, Undeclared};
 use quorate_client::files::read_text;
 use serde::Serialize;
@@ -116,6 +116,11 @@ async fn execute(session: &Session, reconciler: Reconciler<'_>) -> Result<Exit, 
     };
     let is_new_role = |change: &&Change| change.kind == Kind::Principal && change.action == Action::Add;
     let principals: BTreeSet<String> = done.iter().filter(is_new_role).map(|it| it.name.clone()).collect();
+    let has_secret =
+        |name: &str| reconciler.declaration.issuers.get(name).is_some_and(|it| !it.client_secret.is_empty());
+    if done.iter().any(|change| change.kind == Kind::Issuer && has_secret(&change.name)) {
+        session.output.warn(CLIENT_SECRET_WARNING);
+    }
     show(session, &plan, done, false)?;
     for name in &principals {
         warn_about_roles(session, &plan.access, name).await;

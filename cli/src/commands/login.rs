@@ -97,6 +97,12 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         Method::Token(login) => online_as(global, Some(login.key().clone()), async |session| {
             let id = login.key().id()?;
             let done = login.log_in(&session.client, clock::now()).await?;
+            if !done.other_principals.is_empty() {
+                let others = done.other_principals.join(", ");
+                session
+                    .output
+                    .hint(&format!("this login also has the roles of {others}; --as chooses who writes"));
+            }
             let account = Account::of_login(&session.client, done.login, &done.other_principals).await?;
             Ok((id, done.key_file, account, session.client.cluster().to_string()))
         })?,
@@ -223,6 +229,7 @@ impl From<LoginError> for CliError {
                 "try again; docs/operations/sso.md lists what the provider must allow"
             }
             LoginError::NoNewToken | LoginError::State(_) => "log in again with a new token",
+            LoginError::Foreign(_) | LoginError::OtherCluster(_) | LoginError::Locked => "log in again",
             LoginError::TokenUsed => "restart the job to get a new token from the CI system",
             LoginError::NotAccepted => {
                 "an administrator sees which (`quorate access issuer list`); docs/operations/jobs.md explains it"

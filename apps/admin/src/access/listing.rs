@@ -32,7 +32,8 @@ pub(crate) async fn proven_access(client: &Client) -> Result<(Access, SystemReco
     let logins = claimed.credentials.into_iter().filter(|key| !key.issuer.is_empty());
     let Ok(access) =
         list_access::<Infallible>(records.view(), closed, logins, |key| Ok(Some(records.revision(key))));
-    Ok((Access { supports_sso: claimed.supports_sso, ..access }, records))
+    let Access { supports_sso, supports_client_options, .. } = claimed;
+    Ok((Access { supports_sso, supports_client_options, ..access }, records))
 }
 
 /// A new or restored cluster answers reads shortly before its first transaction, which writes its members and initial roles.

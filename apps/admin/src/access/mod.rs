@@ -6,6 +6,7 @@
 
 mod builders;
 mod certificate;
+mod client_secret;
 mod credentials;
 pub(crate) mod derived;
 mod error;
@@ -22,6 +23,7 @@ mod trails;
 
 pub use builders::overriding_grant;
 pub use certificate::{CertificateError, ClientKey, ca_certificates, subject_of};
+pub use client_secret::{CLIENT_SECRET_WARNING, NotAClientSecret, parse_client_secret};
 pub use credentials::credential;
 pub(crate) use credentials::without_keys;
 pub(crate) use derived::{covers, missing as missing_grants};

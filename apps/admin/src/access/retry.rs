@@ -35,6 +35,10 @@ pub(crate) fn refuse_unsupported(now: &Access, wanted: &AccessChange) -> Result<
     if !now.supports_sso && (!wanted.revoked_keys.is_empty() || wanted.issuers.iter().any(is_new)) {
         return Err(AccessError::NodesTooOld);
     }
+    let has_options = |issuer: &Issuer| !issuer.client_secret.is_empty() || issuer.allows_choice;
+    if !now.supports_client_options && wanted.issuers.iter().any(has_options) {
+        return Err(AccessError::NodesTooOld);
+    }
     Ok(())
 }
 

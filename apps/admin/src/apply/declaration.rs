@@ -17,7 +17,7 @@ pub struct Declaration {
     pub trails: BTreeSet<String>,
     /// The roles of each principal, without those that follow from a role on a trail.
     pub principals: BTreeMap<String, Vec<Grant>>,
-    /// The issuers. An empty audience stands for the default.
+    /// The issuers. An empty audience stands for the default, and an empty client secret for the current one.
     pub issuers: BTreeMap<String, Issuer>,
     /// For each ledger that holds Sigstore signers, their rules, each with the name of its signer.
     pub signers: BTreeMap<String, Vec<(String, RuleDefinition)>>,

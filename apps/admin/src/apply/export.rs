@@ -141,8 +141,13 @@ fn issuer(issuer: &Issuer) -> String {
     let lines = [
         assign("url", &issuer.url),
         assign("audience", &issuer.audience),
-        if issuer.key_in_audience { "key_in_audience = true\n".to_owned() } else { String::new() },
+        only_if(issuer.key_in_audience, "key_in_audience = true\n"),
         assign("client_id", &issuer.client_id),
+        only_if(
+            !issuer.client_secret.is_empty(),
+            "# The cluster keeps its client secret unless you set public_client_secret_file.\n",
+        ),
+        only_if(issuer.allows_choice, "allow_choice = true\n"),
         strings(
             "scopes",
             issuer.scopes.split(' ').filter(|_| !issuer.scopes.is_empty()).map(str::to_owned).collect(),
@@ -189,6 +194,10 @@ fn table<const N: usize>(kind: &str, name: &str, lines: [String; N]) -> String {
 /// A line that sets a key, or nothing if the value is empty.
 fn assign(key: &str, value: &str) -> String {
     if value.is_empty() { String::new() } else { format!("{key} = {}\n", toml::Value::from(value)) }
+}
+
+fn only_if(condition: bool, line: &str) -> String {
+    if condition { line.to_owned() } else { String::new() }
 }
 
 fn strings(key: &str, values: Vec<String>) -> String {

@@ -57,6 +57,9 @@ pub(super) struct IssuerEntry {
     #[serde(default)]
     pub(super) key_in_audience: bool,
     pub(super) client_id: Option<Text>,
+    pub(super) public_client_secret_file: Option<Text>,
+    #[serde(default)]
+    pub(super) allow_choice: bool,
     #[serde(default)]
     pub(super) scopes: Vec<String>,
     pub(super) ca: Option<Text>,

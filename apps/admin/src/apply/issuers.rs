@@ -78,6 +78,11 @@ fn with_defaults(declared: &Issuer, current: Option<&Issuer>, origin: &str) -> I
     if issuer.audience.is_empty() {
         default_audience(declared, origin).clone_into(&mut issuer.audience);
     }
+    // An export has no secret, so applying one must not remove it.
+    let is_same_client = |it: &&Issuer| it.url == declared.url && it.client_id == declared.client_id;
+    if let Some(current) = current.filter(is_same_client).filter(|_| declared.client_secret.is_empty()) {
+        issuer.client_secret.clone_from(&current.client_secret);
+    }
     // Only `access issuer enable` ends the review that a restore calls for.
     issuer.disabled = current.is_some_and(|current| current.disabled);
     issuer
@@ -111,6 +116,8 @@ pub(super) fn settings(issuer: &Issuer) -> Vec<String> {
         keys,
         key_in_audience,
         client_id,
+        client_secret,
+        allows_choice,
         scopes,
         certificates,
         name: _,
@@ -129,6 +136,10 @@ pub(super) fn settings(issuer: &Issuer) -> Vec<String> {
         (false, _) => settings.extend(stored_keys(keys)),
     }
     settings.extend((!client_id.is_empty()).then(|| format!("client ID {client_id}")));
+    settings.extend(
+        (!client_secret.is_empty()).then(|| format!("client secret {}", digest(client_secret.as_bytes()))),
+    );
+    settings.extend(allows_choice.then(|| "people may choose their principal".to_owned()));
     settings.extend((!scopes.is_empty()).then(|| format!("scopes {scopes}")));
     settings
 }

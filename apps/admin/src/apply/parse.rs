@@ -19,7 +19,7 @@ use super::error::DeclarationError;
 use super::format::{
     File, IssuerEntry, LedgerEntry, PrincipalEntry, RoleEntry, RuleEntry, SignerEntry, Text,
 };
-use crate::access::ca_certificates;
+use crate::access::{ca_certificates, parse_client_secret};
 
 type Result<T> = std::result::Result<T, DeclarationError>;
 
@@ -209,6 +209,8 @@ impl Source<'_> {
         let keys = self.document("keys", keys, |keys| validate_key_set(keys).map(|()| keys.to_owned()))?;
         let certificates =
             self.document("ca", (&entry.ca, &entry.ca_file), |pem| ca_certificates(pem.as_bytes()))?;
+        let secret = (&None, &entry.public_client_secret_file);
+        let client_secret = self.document("public_client_secret", secret, parse_client_secret)?;
         if let (Some(_), Some(url)) = (&keys, &entry.keys_url) {
             return Err(self.error(url, "give only one of keys_url, keys and keys_file"));
         }
@@ -225,6 +227,8 @@ impl Source<'_> {
             keys: keys.unwrap_or_default(),
             key_in_audience: entry.key_in_audience,
             client_id: text(&entry.client_id)?,
+            client_secret: client_secret.unwrap_or_default(),
+            allows_choice: entry.allow_choice,
             scopes: entry.scopes.join(" "),
             certificates: certificates.unwrap_or_default(),
             ..Issuer::default()

@@ -119,6 +119,7 @@ fn a_printed_declaration_reads_back_without_its_files() {
         name = "sso"
         url = "https://sso.example"
         client_id = "quorate"
+        allow_choice = true
         scopes = ["openid", "groups"]
         keys_file = "keys"
         rules = [{ principal = "raw", claims = ["groups=a=\"b\"", "hd=c*"] }, { principal = "ci:app", claims = ["sub=x"] }]
@@ -232,6 +233,25 @@ fn the_order_of_rules_is_a_change_but_the_order_of_claims_is_not() {
     };
     assert_eq!(changes(&["a:ref=main,sub=x", "b:sub=x"]), [""; 0]);
     assert_eq!(changes(&["b:sub=x", "a:sub=x,ref=main"]), ["Add the declared order of the rules"]);
+}
+
+#[test]
+fn a_client_secret_is_not_printed_and_stays_with_its_client() {
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("secret"), "made-up\r\n").unwrap();
+    let text = format!(
+        "{PRINCIPALS}\n[[issuers]]\nname = 'i'\nurl = 'https://i.example'\nclient_id = 'q'\n\
+         public_client_secret_file = 'secret'\nrules = [{{ principal = 'a', claims = ['hd=x'] }}]"
+    );
+    let declaration = Declaration::parse(&text, directory.path()).unwrap();
+    let printed = declaration.to_toml();
+    assert!(!printed.contains("made-up"), "{printed}");
+    let secret_after = |text: &str| {
+        let current = declaration.issuers.get("i");
+        issuers::reconcile(parse(text).issuers.get("i"), current, "", true, &mut Vec::new()).client_secret
+    };
+    assert_eq!(secret_after(&printed), "made-up");
+    assert_eq!(secret_after(&printed.replace("i.example", "other.example")), "");
 }
 
 #[test]

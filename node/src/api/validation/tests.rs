@@ -126,6 +126,12 @@ fn a_bad_precondition_names_its_place() {
     let exists = Some(Condition::MustExist(true));
     refused(with(precondition(b"", exists)), "key_empty", "preconditions[1].key");
     refused(with(precondition(&[0; 1_025], exists)), "key_too_long", "preconditions[1].key");
+    assert_eq!(with(v1::Precondition::acting_as("dev".to_owned())).unwrap().preconditions.len(), 1);
+    refused(
+        with(precondition(b"dev", Some(Condition::ActAs(false)))),
+        "condition_missing",
+        "preconditions[1]",
+    );
     refused(with(precondition(b"a", None)), "condition_missing", "preconditions[1]");
     let untrue = Some(Condition::MustExist(false));
     refused(with(precondition(b"a", untrue)), "condition_false", "preconditions[1].must_exist");
