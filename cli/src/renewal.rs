@@ -1,7 +1,7 @@
 //! Keeps a login with a token alive while a command runs, and explains why one has expired.
 
 use quorate_client::{ClientBuilder, Error};
-use quorate_context::login::{Expired, Renewal};
+use quorate_context::login::{Expired, LoginError, Renewal};
 use quorate_time::clock;
 
 use crate::args::Global;
@@ -14,7 +14,10 @@ use crate::output::time;
 pub(crate) async fn stay_logged_in(global: &Global, builder: &ClientBuilder) -> Result<(), CliError> {
     if let Some(renewal) = Renewal::of(&global.settings()?, clock::now) {
         let client = builder.clone().build()?;
-        renewal.renew_if_due(&client).await.ok();
+        // Other failures are saved with the login, and reported once it has expired.
+        if let Err(error @ LoginError::Foreign(_)) = renewal.renew_if_due(&client).await {
+            global.output().warn(&format!("the login will not be renewed: {error}"));
+        }
         tokio::spawn(renewal.keep_alive(client));
     }
     Ok(())

@@ -194,6 +194,34 @@ fn a_stale_file_undoes_no_revocation_untrust_or_restore() {
 }
 
 #[test]
+fn unusual_states_survive_an_export_and_a_frozen_ledger_blocks_only_itself() {
+    let cluster = node();
+    let admin = operator(&cluster);
+    save(&cluster, &file(&cluster, "closed", &TokenSigner::new()));
+    ok(&admin, "apply deployment.toml");
+    ok(&admin, "trail rotate audit");
+
+    // States that the file cannot express: a rule that is stored twice, and a role that is confined to a trail's first ledger.
+    ok(&admin, "access issuer add jobs --name ci --claim a=1 --claim b=2");
+    ok(&admin, "access issuer add jobs --name ci --claim b=2 --claim a=1");
+    ok(&admin, "access grant bob --role reader --ledger audit");
+    ok(&admin, "access revoke bob --role reader --ledger audit.trail.*");
+    let export = ok(&admin, "apply --export");
+    assert!(export.stderr.contains("bob is reader only in the first ledger of audit"), "{export:?}");
+    save(&cluster, &export.stdout);
+    assert_eq!(ok(&admin, "apply deployment.toml --dry-run --prune").stdout, IN_SYNC, "{export:?}");
+
+    // A frozen ledger does not hold up the other changes.
+    ok(&admin, "ledger freeze default --reason test");
+    save(&cluster, "ledgers = [{ name = 'default', retrust = 'explicit' }, { name = 'new' }]");
+    prints(
+        &run(&admin, "apply deployment.toml"),
+        5,
+        &["+ ledger new\n", "! ledger default: retrust explicit"],
+    );
+}
+
+#[test]
 fn an_interrupted_run_is_completed_by_the_next() {
     let cluster = hardened(1);
     let admin = operator(&cluster);

@@ -54,6 +54,7 @@ struct Document<'a> {
     dry_run: bool,
     changes: Vec<Change>,
     undeclared: &'a [Change],
+    blocked: &'a [Change],
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
@@ -97,7 +98,10 @@ async fn preview(session: &Session, reconciler: Reconciler<'_>) -> Result<Exit, 
     if let Err(error) = reconciler.refuse_restoring(&plan) {
         session.output.warn(&format!("applying it needs --restore-revoked, because {error}"));
     }
-    let is_in_sync = plan.changes().next().is_none() && plan.undeclared.is_empty() && plan.access.closed;
+    let is_in_sync = plan.changes().next().is_none()
+        && plan.undeclared.is_empty()
+        && plan.blocked.is_empty()
+        && plan.access.closed;
     Ok(if is_in_sync { Exit::Done } else { Exit::Drift })
 }
 
@@ -133,12 +137,21 @@ async fn execute(session: &Session, reconciler: Reconciler<'_>) -> Result<Exit, 
             .output
             .hint(&format!("`quorate access key NAME` creates a key for those that have none yet: {names}"));
     }
-    Ok(Exit::Done)
+    Ok(if plan.blocked.is_empty() { Exit::Done } else { Exit::Frozen })
 }
 
 fn show(session: &Session, plan: &Plan, changes: Vec<Change>, dry_run: bool) -> Result<(), CliError> {
-    session.output.result("apply", &Document { dry_run, changes, undeclared: &plan.undeclared }, table)?;
+    session.output.result(
+        "apply",
+        &Document { dry_run, changes, undeclared: &plan.undeclared, blocked: &plan.blocked },
+        table,
+    )?;
     plan.warnings.iter().for_each(|warning| session.output.warn(warning));
+    if !plan.blocked.is_empty() {
+        session
+            .output
+            .warn("some changes need a ledger that is frozen or dropped: thaw it, or correct the file");
+    }
     if !plan.undeclared.is_empty() {
         session.output.warn(
             "the cluster has access that the file does not declare: add it to the file, or pass --prune",
@@ -157,7 +170,9 @@ fn table(document: &Document<'_>) -> String {
         };
         format!("{sign} {}{note}\n", text::line(&change.to_string()))
     };
-    let lines: String = document.changes.iter().chain(document.undeclared).map(line).collect();
+    let blocked =
+        document.blocked.iter().map(|it| format!("! {} (ledger frozen)\n", text::line(&it.to_string())));
+    let lines: String = document.changes.iter().chain(document.undeclared).map(line).chain(blocked).collect();
     let count = text::count(document.changes.len(), "change");
     match (document.changes.is_empty(), document.dry_run) {
         (true, _) if lines.is_empty() => "nothing to change: the cluster matches the file\n".to_owned(),

@@ -81,4 +81,10 @@ fn a_person_chooses_a_group_and_counts_as_one_approver() {
     ok(&operator, "access issuer add sso --no-allow-choice");
     says(&ada_again, "put k v", 1, "--allow-choice");
     ok(&ada, "put k v --as dev");
+
+    // Without a choice, two authors are two people, as in earlier releases.
+    fs::write(cluster.path().join("four"), "four").unwrap();
+    ok(&ada, "notarize four");
+    ok(&bob_moved, "notarize four");
+    ok(&bob, "authenticate four --gate gate.toml");
 }

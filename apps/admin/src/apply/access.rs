@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use quorate_client::{Access, AccessChange, Credential, Grant, LoginRule, Principal};
+use quorate_client::{Access, AccessChange, Credential, Grant, Issuer, LoginRule, Principal};
 use quorate_core::access::{Role, credential_id};
 
 use super::change::{Action, Change};
 use super::declaration::Declaration;
 use super::error::ApplyError;
-use super::issuers::{self, removed_rules};
+use super::issuers::{self, is_displaced};
 use super::parse::validate_principal;
 use super::plan::Undeclared;
 use super::roles::{self, Trails};
@@ -112,12 +112,17 @@ impl AccessPlan {
         let mut at_risk: Vec<&str> =
             own.iter().copied().filter(|name| is_revoked || is_demoted(name)).collect();
         // A certificate from a CA is not registered, so any rule for an administrator could be the caller's.
-        for ca in now.issuers.iter().filter(|issuer| own.is_empty() && !issuer.certificates.is_empty()) {
-            let after = self.write.issuers.iter().find(|issuer| issuer.name == ca.name).unwrap_or(ca);
-            let is_trusted = ca.certificates.iter().all(|der| after.certificates.contains(der));
-            let is_lost = |rule: &&LoginRule| !is_trusted || is_demoted(&rule.principal);
-            let lost = ca.rules.iter().filter(is_lost).chain(removed_rules(ca, after));
-            at_risk.extend(lost.map(|rule| rule.principal.as_str()));
+        let own_issuer = now.credentials.iter().find(is_own).map(|key| key.issuer.as_str());
+        let is_used =
+            |issuer: &&Issuer| own_issuer.map_or(!issuer.certificates.is_empty(), |name| name == issuer.name);
+        for before in now.issuers.iter().filter(is_used) {
+            let after = self.write.issuers.iter().find(|issuer| issuer.name == before.name).unwrap_or(before);
+            let is_trusted = before.certificates.iter().all(|der| after.certificates.contains(der));
+            let is_lost = |rule: &&LoginRule| {
+                !is_trusted || is_demoted(&rule.principal) || is_displaced(rule, before, after)
+            };
+            let lost = before.rules.iter().filter(is_lost).map(|rule| rule.principal.as_str());
+            at_risk.extend(lost.filter(|name| own.is_empty() || own.contains(name)));
         }
         match at_risk.into_iter().find(|name| is_administrator(grants_of(now, name))) {
             Some(name) => Err(ApplyError::Lockout(name.to_owned())),

@@ -12,9 +12,9 @@ use quorate_trail::names;
 
 use super::declaration::Declaration;
 use super::error::ApplyError;
-use super::issuers::default_audience;
+use super::issuers::{contains, default_audience};
 use super::plan::{CONCURRENT_READS, is_junk, read_signers};
-use super::roles::implied;
+use super::roles::{implied, is_confined};
 use crate::access::{all_issuers, grants_of, proven_access, trails_under};
 
 /// A cluster as a file.
@@ -40,11 +40,18 @@ pub async fn export(client: &Client) -> Result<Export, ApplyError> {
     for name in with_roles.chain(with_rules) {
         let grants = grants_of(&access, name);
         let implied = implied(grants, &trails);
-        let own = grants.iter().filter(|grant| !implied.contains(grant)).cloned();
-        declaration.principals.insert(name.to_owned(), own.collect());
+        let own = distinct(grants.iter().filter(|grant| !implied.contains(grant)), <[Grant]>::contains);
+        if declaration.principals.insert(name.to_owned(), own).is_none() {
+            for grant in grants.iter().filter(|it| trails.contains(&it.ledger) && is_confined(it, grants)) {
+                let Grant { role, ledger, .. } = grant;
+                warnings.push(format!(
+                    "the file does not say that {name} is {role} only in the first ledger of {ledger}"
+                ));
+            }
+        }
     }
     for issuer in all_issuers(&access) {
-        let mut issuer = issuer.clone();
+        let mut issuer = Issuer { rules: distinct(issuer.rules.iter(), contains), ..issuer.clone() };
         if issuer.audience == default_audience(&issuer, client.cluster().as_str()) {
             issuer.audience.clear();
         }
@@ -55,6 +62,20 @@ pub async fn export(client: &Client) -> Result<Export, ApplyError> {
     }
     declaration.trails = trails.into_iter().collect();
     Ok(Export { text: declaration.to_toml(), warnings })
+}
+
+/// Other clients can store an entry twice, which the file does not allow.
+fn distinct<'a, T: Clone + 'a>(
+    entries: impl Iterator<Item = &'a T>,
+    contains: fn(&[T], &T) -> bool,
+) -> Vec<T> {
+    let mut distinct = Vec::new();
+    for entry in entries {
+        if !contains(&distinct, entry) {
+            distinct.push(entry.clone());
+        }
+    }
+    distinct
 }
 
 async fn read_ledgers(

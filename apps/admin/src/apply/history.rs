@@ -65,14 +65,25 @@ pub(super) fn mark_signers(
     revisions: &[Signers],
     changes: &mut [Change],
 ) {
-    let current: Vec<_> = from.definitions().iter().flat_map(|(_, rule)| per_authority(rule)).collect();
-    let earlier: Vec<_> =
-        revisions.iter().flat_map(Signers::definitions).flat_map(|(_, rule)| per_authority(&rule)).collect();
     let includes = |(wide, own): &(RuleDefinition, Vec<u8>), (narrow, other): &(RuleDefinition, Vec<u8>)| {
         own == other && wide.rule().covers(narrow.rule())
     };
+    let entries = |signers: &Signers| -> Vec<_> {
+        let definitions = signers.definitions().into_iter();
+        definitions
+            .flat_map(|(name, rule)| per_authority(&rule).into_iter().map(move |it| (name.clone(), it)))
+            .collect()
+    };
+    // Gates approve signers by name, so a rule of another signer does not keep a removed one in force.
+    let current = entries(from);
+    let revoked: Vec<_> = revisions
+        .iter()
+        .flat_map(entries)
+        .filter(|(name, old)| !current.iter().any(|(own, rule)| own == name && includes(rule, old)))
+        .map(|(_, old)| old)
+        .collect();
     for (name, definition) in to.definitions() {
-        if restored(&per_authority(&definition), &current, &earlier, includes).next().is_some() {
+        if restored(&per_authority(&definition), &[], &revoked, includes).next().is_some() {
             mark(changes, Kind::Signer, &name, &signers::describe(log, &definition));
         }
     }

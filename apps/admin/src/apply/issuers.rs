@@ -65,8 +65,15 @@ pub(super) fn ended_logins<'a>(before: &'a Issuer, after: &Issuer) -> BTreeSet<&
     ended.map(|rule| rule.principal.as_str()).collect()
 }
 
-pub(super) fn removed_rules<'a>(before: &'a Issuer, after: &Issuer) -> impl Iterator<Item = &'a LoginRule> {
-    before.rules.iter().filter(|rule| !contains(&after.rules, rule))
+/// Whether a rule is removed, or a rule for another principal newly precedes it and so may take its callers.
+pub(super) fn is_displaced(rule: &LoginRule, before: &Issuer, after: &Issuer) -> bool {
+    let preceding = |issuer: &'_ Issuer| issuer.rules.iter().position(|own| is_same_rule(own, rule));
+    let (Some(old), Some(new)) = (preceding(before), preceding(after)) else { return true };
+    // For people, every matching rule applies.
+    after.client_id.is_empty()
+        && after.rules[..new]
+            .iter()
+            .any(|it| it.principal != rule.principal && !contains(&before.rules[..old], it))
 }
 
 pub(super) fn contains(rules: &[LoginRule], rule: &LoginRule) -> bool {

@@ -64,6 +64,8 @@ pub struct Plan {
     pub access: Access,
     /// The undeclared access that stays.
     pub undeclared: Vec<Change>,
+    /// The changes that cannot be made, because their ledger is frozen or dropped.
+    pub blocked: Vec<Change>,
     /// What the declaration cannot change, but its author should know.
     pub warnings: Vec<String>,
     /// Whether it gives access while the history may still lack the revocations that a restore has lost.
@@ -85,6 +87,14 @@ impl Plan {
     /// The changes, in the order in which they are made.
     pub fn changes(&self) -> impl Iterator<Item = &Change> {
         self.steps.iter().flat_map(|(_, changes)| changes)
+    }
+
+    /// A ledger that accepts no writes must not hold up the other changes, among which may be revocations.
+    fn push_unless_frozen(&mut self, ledger: Option<&LedgerInfo>, step: Step, mut changes: Vec<Change>) {
+        if ledger.is_some_and(LedgerInfo::is_frozen) {
+            self.blocked.extend(changes.extract_if(.., |change| change.action != Action::Keep));
+        }
+        self.push(step, changes);
     }
 
     fn push(&mut self, step: Step, changes: Vec<Change>) {
@@ -147,7 +157,11 @@ impl Reconciler<'_> {
     }
 
     async fn plan_trails(&self, ledgers: &[LedgerInfo], plan: &mut Plan) -> Result<Trails, ApplyError> {
-        let mut trails = Trails { all: trails_under(self.client, "*").await?, declared: Vec::new() };
+        let mut trails = Trails::default();
+        // Taking all roles away must work even if the trails cannot be read.
+        if self.declaration.principals.values().any(|grants| !grants.is_empty()) {
+            trails.all = trails_under(self.client, "*").await?;
+        }
         for name in &self.declaration.trails {
             let (trail, is_complete) = trail::inspect(self.client, name, ledgers).await?;
             if !is_complete {
@@ -173,7 +187,11 @@ impl Reconciler<'_> {
                 let mut change =
                     Change::new(Action::Add, Kind::Ledger, name, format!("retrust {}", wanted.word()));
                 change.restores_revoked = wanted == RetrustPolicy::Warn;
-                plan.push(Step::SetRetrust(name.clone(), wanted), vec![change]);
+                plan.push_unless_frozen(
+                    find(ledgers, name),
+                    Step::SetRetrust(name.clone(), wanted),
+                    vec![change],
+                );
             }
         }
         Ok(())
@@ -208,7 +226,11 @@ impl Reconciler<'_> {
             for (name, definition) in rules.iter().filter(|(_, it)| from.is_untrusted(it.rule())) {
                 plan.warnings.push(format!("signer {name}: {definition} stays untrusted"));
             }
-            plan.push(Step::ChangeSigners { log: log.to_owned(), from, to }, changes);
+            plan.push_unless_frozen(
+                find(ledgers, log),
+                Step::ChangeSigners { log: log.to_owned(), from, to },
+                changes,
+            );
         }
         Ok(())
     }

@@ -28,6 +28,21 @@ pub(super) struct Trails {
     pub(super) declared: Vec<(String, bool)>,
 }
 
+impl Trails {
+    /// Whether the principal holds this role on the first ledger of a rotated trail, but not on the later ones. It may have been
+    /// revoked there, so it is not extended.
+    fn is_confined(&self, grant: &Grant, current: &[Grant]) -> bool {
+        self.declared.iter().any(|(trail, is_rotated)| *is_rotated && *trail == grant.ledger)
+            && is_confined(grant, current)
+    }
+}
+
+/// For a grant on the name of a trail: whether `current` has it, but not its counterpart on the later ledgers.
+pub(super) fn is_confined(grant: &Grant, current: &[Grant]) -> bool {
+    let later = Grant { ledger: names::later_ledgers(&grant.ledger), ..grant.clone() };
+    current.contains(grant) && !current.iter().any(|own| includes(own, &later))
+}
+
 /// Returns the roles that the principal is to have, and appends the difference to `changes`.
 pub(super) fn reconcile(
     name: &str,
@@ -51,7 +66,8 @@ pub(super) fn reconcile(
             roles.push(grant.clone());
         }
     }
-    for grant in &implied {
+    let extended: Vec<_> = declared.iter().filter(|it| !trails.is_confined(it, current)).cloned().collect();
+    for grant in &self::implied(&extended, &trails.all) {
         if !roles.iter().any(|own| is_wanted(own) && includes(own, grant)) {
             roles.push(grant.clone());
         }

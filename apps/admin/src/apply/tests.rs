@@ -282,11 +282,18 @@ fn a_caller_with_a_login_or_a_certificate_from_a_ca_cannot_lock_itself_out() {
         credentials: vec![login],
         ..Access::default()
     };
+    let with_first_rule = |name: &str| {
+        let mut file = file(&own_ca, "cn=x", "q");
+        file.issuers.get_mut(name).unwrap().rules.insert(0, issuer(&["a:o=staff"]).rules.remove(0));
+        file
+    };
     for (file, locked_out) in [
         (file(&(ca() + &own_ca), "cn=x", "q"), ""),
         (file(&ca(), "cn=x", "q"), "certificate"),
         (file(&own_ca, "cn=y", "q"), "certificate"),
         (file(&own_ca, "cn=x", "other"), "login"),
+        (with_first_rule("corp"), "certificate"),
+        (with_first_rule("sso"), "login"),
     ] {
         for caller in ["certificate", "login"] {
             let refused = plan(&file, &now).refuse_lockout(&now, Some(caller.as_bytes()));
@@ -339,4 +346,25 @@ fn a_trusted_root_that_was_updated_by_command_does_not_come_back_unnoticed() {
     updated.update_root(RootId(1), &root).unwrap();
     revisions.push(updated);
     assert_eq!(apply_signer(revisions, &rule), [(Action::Remove, false), (Action::Add, true)]);
+}
+
+#[test]
+fn a_removed_signer_does_not_come_back_unnoticed_because_another_covers_it() {
+    let ca = ca();
+    let signer = |name: &str, identity: &str| {
+        format!(
+            "[[signers]]\nname = '{name}'\nissuer = 'https://i.example'\nidentity = '{identity}'\nca = '''{ca}'''\n"
+        )
+    };
+    let declared = parse(&(signer("org", "*@x.example") + &signer("release", "release@x.example"))).signers;
+    let reconcile = |from: &Signers, changes: &mut Vec<Change>| {
+        signers::reconcile("sigstore", &declared["sigstore"], from, false, changes).unwrap()
+    };
+    let both = reconcile(&Signers::default(), &mut Vec::new());
+    let mut from = both.clone();
+    from.remove("release").unwrap();
+    let mut changes = Vec::new();
+    let to = reconcile(&from, &mut changes);
+    history::mark_signers("sigstore", &from, &to, &[both], &mut changes);
+    assert!(changes.len() == 1 && changes[0].restores_revoked, "{changes:?}");
 }

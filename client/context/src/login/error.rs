@@ -32,7 +32,7 @@ pub enum LoginError {
     NoNewToken,
     #[error("{} is not the record of a login", .0.display())]
     State(PathBuf),
-    #[error("{} is not used, because it belongs to another user or others can write it", .0.display())]
+    #[error("the token command in {} is not run, because that file belongs to another user or others can write it", .0.display())]
     Foreign(PathBuf),
     #[error("the login is for the cluster {0}, and is not renewed through another")]
     OtherCluster(String),

@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn the_state_of_an_earlier_release_is_read_unless_others_can_write_it() {
+    fn the_state_of_an_earlier_release_is_read_unless_others_can_change_its_command() {
         let dir = tempfile::tempdir().unwrap();
         let key_file = dir.path().join("a.api-key");
         let path = State::path(&key_file);
@@ -194,6 +194,12 @@ mod tests {
             State::load(&key_file)
         };
         assert!(matches!(with_mode(0o600), Ok(State { source: Source::Provider(_), cluster: None, .. })));
+        assert!(with_mode(0o660).is_ok());
+        fs::write(&path, fs::read_to_string(&path).unwrap().replace(source, r#"{"command":"./token.sh"}"#))
+            .unwrap();
         assert!(matches!(with_mode(0o620), Err(LoginError::Foreign(_))));
+        let without_directory =
+            State { cluster: Some("a.example/1".to_owned()), ..with_mode(0o600).unwrap() };
+        assert!(!without_directory.is_complete());
     }
 }

@@ -52,7 +52,8 @@ impl Renewal {
         // The state can name a command, so it is read only from the user's own configuration directory.
         let contexts = std::path::absolute(contexts_file().ok()?).ok()?;
         let key_file = settings.api_key_file.clone().filter(|file| is_kept(file, &contexts))?;
-        State::load(&key_file).is_ok().then_some(Self { key_file, clock })
+        matches!(State::load(&key_file), Ok(_) | Err(LoginError::Foreign(_)))
+            .then_some(Self { key_file, clock })
     }
 
     /// Describes the login if it has expired.
@@ -103,8 +104,7 @@ impl Renewal {
         builder: ClientBuilder,
         warn: impl Fn(&str) + Send + 'static,
     ) -> Result<ClientBuilder, Error> {
-        // An earlier release saved neither the cluster nor the directory of a token command.
-        if !State::load(&self.key_file).is_ok_and(|state| state.cluster.is_some()) {
+        if State::load(&self.key_file).is_ok_and(|state| !state.is_complete()) {
             return Ok(builder);
         }
         let (sender, ready_until) = watch::channel(0);

@@ -69,13 +69,21 @@ impl State {
         let path = Self::path(key_file);
         let mut file = File::open(&path).map_err(FileError::io("read", &path))?;
         let metadata = file.metadata().map_err(FileError::io("read", &path))?;
-        // The file can name a command, which must not run with another user's privileges.
-        if metadata.uid() != rustix::process::geteuid().as_raw() || metadata.mode() & 0o022 != 0 {
-            return Err(LoginError::Foreign(path));
-        }
         let mut bytes = Zeroizing::new(Vec::new());
         file.read_to_end(&mut bytes).map_err(FileError::io("read", &path))?;
-        serde_json::from_slice(&bytes).map_err(|_| LoginError::State(path))
+        let state: Self = serde_json::from_slice(&bytes).map_err(|_| LoginError::State(path.clone()))?;
+        // A command must not run with another user's privileges. Jobs do share other logins between users and containers.
+        let is_foreign =
+            metadata.uid() != rustix::process::geteuid().as_raw() || metadata.mode() & 0o022 != 0;
+        if is_foreign && matches!(state.source, Source::Command(_)) {
+            return Err(LoginError::Foreign(path));
+        }
+        Ok(state)
+    }
+
+    /// Whether it is safe to renew from any program. An earlier release saved neither the cluster nor the directory of a command.
+    pub(super) const fn is_complete(&self) -> bool {
+        self.cluster.is_some() && (self.directory.is_some() || !matches!(self.source, Source::Command(_)))
     }
 
     /// Replaces the file atomically.

@@ -38,15 +38,20 @@ pub(super) async fn apply(kube: &Kubernetes, cluster: &QuorateCluster, client: &
     let change = difference(&client.list_access().await?, &keys, !cluster.spec.access.open);
     // The key of a removed name is revoked last, because nothing else would remind us of its Secret and its roles. A name that
     // comes back must get a new key.
+    let mut removed = Declaration::default();
     for gone in change.credentials.iter().filter(|key| !keys.contains_key(&key.principal)) {
         kube.delete_secret(&cluster.key_secret(&gone.principal)).await?;
-        declaration.principals.insert(gone.principal.clone(), Vec::new());
+        removed.principals.insert(gone.principal.clone(), Vec::new());
     }
-    reconcile(client, &declaration).await?;
+    if !removed.principals.is_empty() {
+        reconcile(client, &removed).await?;
+    }
+    // Roles on trails need proofs. Keys must be revoked even while the cluster certifies nothing.
+    let roles = reconcile(client, &declaration).await;
     if change != AccessChange::default() {
         client.change_access(change).await?;
     }
-    Ok(())
+    roles
 }
 
 pub(super) async fn create_ledgers(cluster: &QuorateCluster, client: &Client) -> Result<()> {

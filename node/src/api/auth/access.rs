@@ -119,7 +119,7 @@ impl Api {
                 caller = Caller { is_operator: true, ..Caller::anonymous(connection) };
             }
             return match subject.act_as() {
-                Some(name) => caller.clone().acting_as(name, &caller.name, access),
+                Some(name) => caller.clone().acting_as(name, &caller.name),
                 None => Ok(caller),
             };
         }
@@ -129,7 +129,7 @@ impl Api {
         if let Some(name) = subject.act_as().filter(|_| caller.is_proven()) {
             let mut usual = caller.clone();
             usual.choose_principal(need, access, &ledger, subject);
-            let chosen = caller.acting_as(name, &usual.name, access)?;
+            let chosen = caller.acting_as(name, &usual.name)?;
             return match chosen.has_as(name, need, access, &ledger) {
                 true => Ok(chosen),
                 false => Err(Caller { other_names: Vec::new(), ..chosen }.refusal(call, need, &ledger)),

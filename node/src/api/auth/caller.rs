@@ -27,6 +27,8 @@ pub(in crate::api) struct Caller {
     pub(in crate::api) name: String,
     /// The principals of a person's other groups.
     pub(super) other_names: Vec<String>,
+    /// Whether its issuer lets it choose among its principals.
+    pub(super) may_choose: bool,
     /// The key by which `_system` knows it: a registered one, or that of a login.
     pub(in crate::api) credential: Option<Hash>,
     /// The key that it proved to have, known or not.
@@ -51,6 +53,7 @@ impl Caller {
         Self {
             name: ANONYMOUS.to_owned(),
             other_names: Vec::new(),
+            may_choose: false,
             credential: None,
             shown_key: connection.filter(|info| info.encrypted).and_then(|info| info.credential),
             issuer: None,
@@ -108,7 +111,7 @@ impl Caller {
     }
 
     /// Makes one of the caller's own principals the author, in place of the `usual` one. Its roles are not checked here.
-    pub(super) fn acting_as(mut self, name: &str, usual: &str, access: &Access) -> Result<Self, Status> {
+    pub(super) fn acting_as(mut self, name: &str, usual: &str) -> Result<Self, Status> {
         if name == ANONYMOUS || !self.names().any(|own| own == name) {
             let own = self.names().collect::<Vec<_>>().join(" or ");
             let problem = match self.is_proven() {
@@ -120,9 +123,7 @@ impl Caller {
             return Err(Reason::NotPermitted.refuse(problem));
         }
         // Gates of earlier releases count each author as a person, so an administrator decides when people can choose.
-        let issuer = self.issuer.as_ref().and_then(|issuer| access.issuers().get(issuer));
-        if name != usual && !self.other_names.is_empty() && !issuer.is_some_and(|issuer| issuer.allows_choice)
-        {
+        if name != usual && !self.other_names.is_empty() && !self.may_choose {
             return Err(Reason::NotPermitted.refuse(format!(
                 "the caller acts as {usual}, and may not choose {name}: an administrator can allow that (`quorate access issuer add \
                  {} --allow-choice`)",
@@ -133,9 +134,10 @@ impl Caller {
         Ok(self)
     }
 
-    /// The principals that the caller has besides the one as which it acts.
+    /// The principals that the caller could have chosen instead. Without a choice, a person always has the same author in a ledger, so
+    /// gates need no further proof to count two authors as two people.
     pub(in crate::api) fn other_principals(&self) -> Vec<String> {
-        self.other_names.iter().filter(|name| **name != self.name).cloned().collect()
+        self.other_names.iter().filter(|name| self.may_choose && **name != self.name).cloned().collect()
     }
 
     /// Whether the caller can be about to log in: it has to announce its key in `_system`, and to verify that.

@@ -127,6 +127,9 @@ fn owner_of(
             return Ok(Caller {
                 name: owner.to_owned(),
                 other_names: login.map(|login| login.other_principals.clone()).unwrap_or_default(),
+                may_choose: login
+                    .and_then(|it| access.issuers().get(&it.issuer))
+                    .is_some_and(|it| it.allows_choice),
                 credential: Some(key),
                 issuer: login.map(|login| login.issuer.clone()),
                 ..anonymous
