@@ -9,8 +9,8 @@ use super::change::{Action, Change};
 use super::declaration::Declaration;
 use super::error::ApplyError;
 use super::issuers::{self, is_displaced};
+use super::options::Undeclared;
 use super::parse::validate_principal;
-use super::plan::Undeclared;
 use super::roles::{self, Trails};
 use crate::access::{all_issuers, grants_of, without_keys};
 

@@ -13,7 +13,7 @@ use quorate_trail::names;
 use super::declaration::Declaration;
 use super::error::ApplyError;
 use super::issuers::{contains, default_audience};
-use super::plan::{CONCURRENT_READS, is_junk, read_signers};
+use super::ledgers::{CONCURRENT_READS, is_junk, read_signers};
 use super::roles::{implied, is_confined};
 use crate::access::{all_issuers, grants_of, proven_access, trails_under};
 

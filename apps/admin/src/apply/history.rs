@@ -15,7 +15,7 @@ use quorate_sigstore::{RuleDefinition, Signers};
 use super::access::AccessPlan;
 use super::change::{Action, Change, Kind};
 use super::error::ApplyError;
-use super::plan::CONCURRENT_READS;
+use super::ledgers::CONCURRENT_READS;
 use super::{issuers, roles, signers};
 use crate::access::{AccessError, all_issuers, grants_of, is_wider_rule, listing};
 

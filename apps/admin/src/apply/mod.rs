@@ -3,15 +3,14 @@
 //! [`Reconciler`] compares the declaration with the cluster, writes the difference, and compares again until none is left. Every
 //! write is conditional on the state that it was planned for, so a run can be interrupted, repeated, or raced by another administrator.
 //!
-//! ```text
-//! format, parse   the file, and its validation with line numbers
-//! declaration     what the file means
-//! roles, issuers, signers   the difference for each kind of object; pure
-//! access          combines roles and issuers into one transaction, and keeps the caller an administrator; pure
-//! history         what was revoked earlier
-//! plan, run       reads the cluster and orders the steps; executes them
-//! export          prints a cluster as a file
-//! ```
+//! | Modules | Task |
+//! |---|---|
+//! | `format`, `parse`, `declaration` | the file, its validation with line numbers, and what it means |
+//! | `roles`, `issuers`, `signers` | the difference for each kind of object; pure |
+//! | `access` | combines roles and issuers into one transaction, and keeps the caller an administrator; pure |
+//! | `history` | finds what was revoked earlier |
+//! | `plan`, `run` | read the cluster and order the steps; execute them |
+//! | `export` | prints a cluster as a file |
 
 mod access;
 mod change;
@@ -21,6 +20,8 @@ mod export;
 mod format;
 mod history;
 mod issuers;
+mod ledgers;
+mod options;
 mod parse;
 mod plan;
 mod roles;
@@ -34,4 +35,5 @@ pub use change::{Action, Change, Kind};
 pub use declaration::Declaration;
 pub use error::{ApplyError, DeclarationError};
 pub use export::{Export, export};
-pub use plan::{Options, Plan, Reconciler, Undeclared};
+pub use options::{Options, Undeclared};
+pub use plan::{Plan, Reconciler};

@@ -8,43 +8,19 @@ use quorate_config::nearest;
 use quorate_core::hardening::SystemRecords;
 use quorate_core::login::issuer_key;
 use quorate_notary::{Notary, RetrustPolicy};
-use quorate_sigstore::{Log, SignerRegistry, Signers};
+use quorate_sigstore::{Log, Signers};
 use quorate_trail::names;
 
 use super::access::AccessPlan;
 use super::change::{Action, Change, Kind};
 use super::declaration::Declaration;
 use super::error::ApplyError;
+use super::ledgers::{CONCURRENT_READS, find, is_junk, read_signers};
+use super::options::{Options, Undeclared};
 use super::roles::Trails;
 use super::{history, signers};
 use crate::access::{proven_access, refuse_unsupported, trails_under};
 use crate::trail;
-
-/// How many ledgers are read at the same time.
-pub(super) const CONCURRENT_READS: usize = 16;
-
-/// What happens to access that is not declared.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Undeclared {
-    /// It is reported, and stays.
-    #[default]
-    Report,
-    /// It is removed.
-    Prune,
-    /// Declared objects become exactly as declared, and no others are examined. This suits a controller that manages only some.
-    Ignore,
-}
-
-/// How a declaration is applied.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct Options {
-    /// What happens to access that is not declared.
-    pub undeclared: Undeclared,
-    /// Whether the declaration may restore roles, rules and settings that were revoked.
-    pub restore_revoked: bool,
-    /// Whether the client has an operator certificate, whose access no declaration can end.
-    pub is_operator: bool,
-}
 
 /// Compares a declaration with a cluster, and applies it. The client must be that of an administrator.
 #[derive(Debug, Clone, Copy)]
@@ -293,30 +269,4 @@ impl Reconciler<'_> {
         }
         warnings
     }
-}
-
-fn find<'a>(ledgers: &'a [LedgerInfo], name: &str) -> Option<&'a LedgerInfo> {
-    ledgers.iter().find(|ledger| ledger.name == name)
-}
-
-/// The signers in a ledger, unless it has none, does not exist or was dropped.
-pub(super) async fn read_signers(
-    client: &Client,
-    ledgers: &[LedgerInfo],
-    log: &str,
-) -> Result<Option<(SignerRegistry, Signers)>, quorate_sigstore::Error> {
-    if find(ledgers, log).is_none_or(|ledger| ledger.archive.is_some()) {
-        return Ok(None);
-    }
-    let registry = match Box::pin(SignerRegistry::open(client.ledger(log))).await {
-        Err(quorate_sigstore::Error::NoLog(_)) => return Ok(None),
-        opened => opened?,
-    };
-    let signers = Box::pin(registry.signers()).await?;
-    Ok(Some((registry, signers)))
-}
-
-/// Any writer can put junk under the keys of a log, which must not block the administration of the cluster.
-pub(super) const fn is_junk(error: &quorate_sigstore::Error) -> bool {
-    matches!(error, quorate_sigstore::Error::Damaged(_) | quorate_sigstore::Error::Invalid { .. })
 }

@@ -89,7 +89,9 @@ impl Signers {
 
     /// The definition of every rule, with the name of its signer.
     pub fn definitions(&self) -> Vec<(String, RuleDefinition)> {
-        self.registrations().map(|(name, rule)| (name.to_owned(), self.roots.define(rule))).collect()
+        self.registrations()
+            .map(|(name, rule)| (name.to_owned(), RuleDefinition::new(rule, self.roots.of(rule))))
+            .collect()
     }
 
     /// Adds a rule to a signer, whether or not it is registered. No untrust is lifted.
@@ -100,7 +102,9 @@ impl Signers {
 
     /// Removes one rule from a signer, if it has that rule.
     pub fn unregister(&mut self, name: &str, definition: &RuleDefinition) {
-        self.rules.retain(|label, rule| name_in(label) != name || self.roots.define(rule) != *definition);
+        self.rules.retain(|label, rule| {
+            name_in(label) != name || RuleDefinition::new(rule, self.roots.of(rule)) != *definition
+        });
         self.drop_unused_roots();
     }
 

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::definition::RuleDefinition;
 use super::rule::{RootId, Rule};
 use crate::error::Error;
 use crate::format::json;
@@ -38,8 +37,9 @@ impl Roots {
         self.0.get(&id).map(drop).ok_or_else(|| Error::invalid("trusted root", problem()))
     }
 
-    pub(super) fn define(&self, rule: &Rule) -> RuleDefinition {
-        RuleDefinition::new(rule, rule.root().map(|id| self.0.get(&id).cloned().unwrap_or_default()))
+    /// The documents of the root that a rule refers to.
+    pub(super) fn of(&self, rule: &Rule) -> Option<Vec<Value>> {
+        rule.root().map(|id| self.0.get(&id).cloned().unwrap_or_default())
     }
 
     pub(super) fn add(&mut self, documents: Vec<Value>) -> RootId {
