@@ -6,6 +6,7 @@ use quorate_core::login::validate_key_set;
 
 use super::credentials::without_keys;
 use super::error::AccessError;
+use super::listing::all_issuers;
 use super::retry::change;
 
 /// Where the nodes get the public keys of an identity provider. Setting one source replaces the other.
@@ -95,8 +96,9 @@ pub async fn remove_issuer_rules(
 }
 
 fn named<'a>(now: &'a Access, name: &str) -> Result<&'a Issuer, AccessError> {
-    let mut issuers = now.issuers.iter().chain(&now.disabled_issuers);
-    issuers.find(|issuer| issuer.name == name).ok_or_else(|| AccessError::UnknownIssuer(name.to_owned()))
+    all_issuers(now)
+        .find(|issuer| issuer.name == name)
+        .ok_or_else(|| AccessError::UnknownIssuer(name.to_owned()))
 }
 
 fn putting(issuer: Issuer) -> AccessChange {
@@ -177,7 +179,7 @@ pub(super) fn without_rules(now: &Access, is_gone: impl Fn(&Issuer, &LoginRule) 
         let rules: Vec<_> = issuer.rules.iter().filter(|rule| !is_gone(issuer, rule)).cloned().collect();
         (rules.len() < issuer.rules.len()).then(|| Issuer { rules, ..issuer.clone() })
     };
-    now.issuers.iter().chain(&now.disabled_issuers).filter_map(without).collect()
+    all_issuers(now).filter_map(without).collect()
 }
 
 #[cfg(test)]

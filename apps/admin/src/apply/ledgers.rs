@@ -3,12 +3,10 @@
 use quorate_client::{Client, LedgerInfo};
 use quorate_sigstore::{SignerRegistry, Signers};
 
+use crate::trail::find;
+
 /// How many ledgers or records are read at the same time.
 pub(super) const CONCURRENT_READS: usize = 16;
-
-pub(super) fn find<'a>(ledgers: &'a [LedgerInfo], name: &str) -> Option<&'a LedgerInfo> {
-    ledgers.iter().find(|ledger| ledger.name == name)
-}
 
 /// The signers in a ledger, unless it has none, does not exist or was dropped.
 pub(super) async fn read_signers(

@@ -15,12 +15,12 @@ use super::access::AccessPlan;
 use super::change::{Action, Change, Kind};
 use super::declaration::Declaration;
 use super::error::ApplyError;
-use super::ledgers::{CONCURRENT_READS, find, is_junk, read_signers};
+use super::ledgers::{CONCURRENT_READS, is_junk, read_signers};
 use super::options::{Options, Undeclared};
 use super::roles::Trails;
 use super::{history, signers};
 use crate::access::{proven_access, refuse_unsupported, trails_under};
-use crate::trail;
+use crate::trail::{self, find};
 
 /// Compares a declaration with a cluster, and applies it. The client must be that of an administrator.
 #[derive(Debug, Clone, Copy)]

@@ -26,7 +26,7 @@ pub async fn open(client: &Client, name: &str) -> Result<Trail, TrailError> {
     Ok(trail)
 }
 
-pub(super) fn find<'a>(ledgers: &'a [LedgerInfo], name: &str) -> Option<&'a LedgerInfo> {
+pub(crate) fn find<'a>(ledgers: &'a [LedgerInfo], name: &str) -> Option<&'a LedgerInfo> {
     ledgers.iter().find(|ledger| ledger.name == name)
 }
 

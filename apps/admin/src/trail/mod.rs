@@ -8,6 +8,7 @@ mod rotate;
 mod schedule;
 mod verify;
 
+pub(crate) use checks::find;
 pub use checks::open;
 pub use create::{Created, create};
 pub(crate) use create::{create_ledger, create_ledgers, inspect};
