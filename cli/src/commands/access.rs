@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use quorate_admin::access::grants_of;
 use quorate_client::Access;
-use quorate_core::access::{ANONYMOUS, Grant, Role};
-use quorate_core::hardening::is_administrative;
+use quorate_core::access::ANONYMOUS;
 
 use crate::args::{Global, IfNotExists};
 use crate::error::{CliError, Exit};
@@ -163,11 +162,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
 
 /// Warns about the roles of a principal that do more, or less, than their author may expect.
 pub(crate) async fn warn_about_roles(session: &Session, access: &Access, name: &str) {
-    // That check reads all system records, and a file can change thousands of principals.
-    let roles = grants_of(access, name).iter().filter_map(|grant| Role::named(&grant.role));
-    if is_administrative(&roles.map(|role| Grant::new(role, "")).collect::<Vec<_>>()) {
-        unlisted::warn(session, name).await;
-    }
+    unlisted::warn(session, access, name).await;
     builders::warn_of_unrestricted_builders(session, access, name);
     if name == ANONYMOUS {
         grants::warn_of_public(session, grants_of(access, name));

@@ -106,7 +106,7 @@ pub(super) async fn grant(session: &Session, name: &str, grant: &Grant) -> Resul
     if !admin::can_authenticate(&access, name) {
         session.output.hint(&format!("{name} has no key yet: `quorate access key {name}` creates one"));
     }
-    unlisted::warn(session, name).await;
+    unlisted::warn(session, &access, name).await;
     warn_of_unrestricted_builders(session, &access, name);
     if name == ANONYMOUS {
         warn_of_public(session, std::slice::from_ref(grant));

@@ -124,7 +124,7 @@ pub(super) async fn add(
         mention_expiry(session, ends, expires_at);
     }
     let exit = tell(session, args, &credential, secret.as_ref())?;
-    unlisted::warn(session, name).await;
+    unlisted::warn(session, &after, name).await;
     warn_of_unrestricted_builders(session, &after, name);
     Ok(exit)
 }

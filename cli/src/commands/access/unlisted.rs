@@ -1,19 +1,25 @@
 //! Warns when a change of access gives a principal less than it would in a cluster that is not hardened.
 
+use quorate_admin::access::grants_of;
 use quorate_admin::hardening::unlisted_keys;
+use quorate_client::Access;
+use quorate_core::access::{Grant, Role};
 use quorate_core::hardening::{AdminPublicKey, is_administrative};
 use quorate_time::clock;
 
 use crate::session::Session;
 
 /// Names the credentials of an administrative principal that cannot sign. The change is complete, so a failed read is not an error.
-pub(super) async fn warn(session: &Session, name: &str) {
-    if !session.client.is_known_hardened() {
+pub(super) async fn warn(session: &Session, access: &Access, name: &str) {
+    let roles = grants_of(access, name).iter().filter_map(|grant| Role::named(&grant.role));
+    let grants: Vec<_> = roles.map(|role| Grant::new(role, "")).collect();
+    // The listing decides whether to read all system records, because a file can change thousands of principals.
+    if !session.client.is_known_hardened() || !is_administrative(&grants) {
         return;
     }
     let Ok(records) = session.client.system_records().await else { return };
     let view = records.view();
-    let Some(hardening) = view.hardening.filter(|_| is_administrative(view.grants(name))) else { return };
+    let Some(hardening) = view.hardening else { return };
     for key in unlisted_keys(view, &hardening.keys, clock::now()).iter().filter(|key| key.principal == name) {
         let next = match AdminPublicKey::parse(&key.public_key) {
             Ok(_) => {
