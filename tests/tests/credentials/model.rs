@@ -131,7 +131,17 @@ impl World {
             .unwrap()
     }
 
+    /// Whatever the commands have left behind, applying its export changes nothing, so the model stays as it is.
+    fn apply_export(&self) {
+        let operator = operator(&self.cluster);
+        let file = ok(&operator, "apply --export").stdout;
+        fs::write(self.cluster.path().join("export.toml"), &file).unwrap();
+        let applied = ok(&operator, "apply export.toml --prune");
+        assert!(applied.stdout.starts_with("nothing to change"), "{file}\n{applied:?}");
+    }
+
     async fn step(&mut self, step: Step) {
+        self.apply_export();
         let (name, role) =
             (*NAMES.choose(&mut self.random).unwrap(), *ROLES.choose(&mut self.random).unwrap());
         let grant = format!("{name} --role {role} --ledger default");
