@@ -52,7 +52,7 @@ seconds, or immediately on SIGHUP, without a restart.
         hosts: Vec<String>,
 
         /// Node directories (or their configuration files) and operator directories
-        #[arg(value_name = "FOLDER", required = true)]
+        #[arg(value_name = "DIR", required = true)]
         folders: Vec<PathBuf>,
     },
     /// Issue an additional operator certificate, or replace a lost one

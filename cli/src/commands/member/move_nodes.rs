@@ -34,7 +34,7 @@ pub(super) struct Args {
     #[arg(long = "node", value_name = "ID=HOST[:CLIENT[:PEER]]", required = true, value_parser = NodeSpec::parse)]
     nodes: Vec<NodeSpec>,
     /// For a stopped cluster: the node directories (or configuration files) to write the addresses to
-    #[arg(long, value_name = "FOLDER", num_args = 1..)]
+    #[arg(long, value_name = "DIR", num_args = 1..)]
     stopped: Vec<PathBuf>,
     #[command(flatten)]
     change: Change,

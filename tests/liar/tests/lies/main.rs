@@ -157,7 +157,7 @@ async fn anothers_index(stage: &Stage) -> Row {
     let ledger = deceived(stage, &liar, "index").await;
     let row = refused!(
         stage,
-        "a request answered with somebody else's index",
+        "a request answered with another client's index",
         ledger.commit(Transaction::new().put("own", "value"))
     );
     unsigned(row, "another request")
