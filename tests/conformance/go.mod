@@ -1,4 +1,4 @@
-module quorate.dev/conformance
+module quorate.example/conformance
 
 go 1.26.0
 

@@ -161,7 +161,7 @@ def test_the_gitlab_template_notarizes_and_gates(work):
 def test_actionlint_accepts_the_action_and_the_manuals_workflow(work):
     """actionlint checks an action's metadata where a workflow uses it, and steps only within a workflow."""
     workflow = (ROOT / "docs/ci.md").read_text().split("```yaml\n")[1].split("```")[0]
-    workflow = workflow.replace("OWNER/quorate/deploy/github-action@COMMIT", "./action")
+    workflow = workflow.replace("<owner>/quorate/deploy/github-action@<commit>", "./action")
     action = yaml.safe_load((ACTION / "action.yml").read_text())
     inputs = {name: {"type": "string"} for name in action["inputs"]}
     job = {"runs-on": "ubuntu-latest", "steps": action["runs"]["steps"]}
@@ -173,5 +173,5 @@ def test_actionlint_accepts_the_action_and_the_manuals_workflow(work):
         work.sh(require("actionlint"), code)
     script = yaml.safe_load((ROOT / "deploy/gitlab/quorate.yml").read_text())[".quorate"]["script"][0]
     work.write("gitlab.sh", f"#!/bin/sh\n{script}".encode())
-    scripts = f"gitlab.sh action/run.sh {ROOT}/deploy/package-gates/quorate-gate {ROOT}/tools/gate-packages"
+    scripts = f"gitlab.sh action/run.sh {ROOT}/deploy/package-gates/quorate-gate {ROOT}/tools/package"
     work.sh(f"{require('shellcheck')} {scripts}")

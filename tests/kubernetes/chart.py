@@ -129,6 +129,8 @@ def check_additions():
     assert "65532" not in render({"mode": "none", "operator": {"pods": {"securityContext": {}}}})
     rules = render({"mode": "none", "monitoring": {"prometheusRule": {"enabled": True, "backupMaxAgeHours": 170}}})
     assert "> 170 * 3600" in rules and "offset 170h" in rules
+    rules = render({"mode": "none", "monitoring": {"prometheusRule": {"enabled": True, "manualUrl": "https://wiki.example/docs/"}}})
+    assert rules.count("runbook_url:") == rules.count('runbook_url: "https://wiki.example/docs/operations/') > 0
     assert "65532" not in render({"mode": "none"}, "--api-versions=security.openshift.io/v1")
 
 

@@ -198,12 +198,17 @@ def dashboard(name, sources, metrics):
     }
 
 
+def default_manual() -> str:
+    """The URL of the manual, which follows from `repository` in Cargo.toml."""
+    return subprocess.check_output([sys.executable, HERE.parent / "set-version", "--print-manual"], text=True).strip()
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("quorate", help="the binary")
     parser.add_argument("out", type=Path, help="the folder to write to")
-    parser.add_argument("--manual", metavar="URL", default="https://github.com/quorate/quorate/tree/main/docs",
-                        help="where those who get an alert can read docs/")
+    parser.add_argument("--manual", metavar="URL", default=default_manual(),
+                        help="where those who get an alert can read docs/ (default: %(default)s)")
     parser.add_argument("--tests", action="store_true", help="write tests/*.yml too, for `promtool test rules`")
     args = parser.parse_args()
     listed = json.loads(subprocess.check_output([args.quorate, "metrics", "-o", "json"]))

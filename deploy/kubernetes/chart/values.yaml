@@ -143,3 +143,5 @@ monitoring:
     enabled: false
     # Suits daily backups.
     backupMaxAgeHours: 26
+    # Where you serve the directory docs/, for the alerts' runbook_url.
+    manualUrl: ""

@@ -1,4 +1,4 @@
-module quorate.dev/compare/etcd-load
+module quorate.example/compare/etcd-load
 
 go 1.26.0
 
@@ -24,6 +24,6 @@ require (
 	google.golang.org/protobuf v1.36.11 // indirect
 )
 
-require quorate.dev/compare/load v0.0.0
+require quorate.example/compare/load v0.0.0
 
-replace quorate.dev/compare/load => ../load
+replace quorate.example/compare/load => ../load

@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"quorate.dev/compare/load"
+	"quorate.example/compare/load"
 )
 
 func main() {

@@ -1,5 +1,5 @@
 // Pins the etcd that is compared with. Its own go.mod has replacements, so `go install` refuses it.
-module quorate.dev/compare/etcd-server
+module quorate.example/compare/etcd-server
 
 go 1.26.0
 

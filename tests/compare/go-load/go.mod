@@ -1,10 +1,10 @@
-module quorate.dev/compare/go-load
+module quorate.example/compare/go-load
 
 go 1.26.0
 
 require (
 	github.com/quorate/quorate/client/go v0.0.0
-	quorate.dev/compare/load v0.0.0
+	quorate.example/compare/load v0.0.0
 )
 
 require (
@@ -22,5 +22,5 @@ require (
 
 replace (
 	github.com/quorate/quorate/client/go => ../../../client/go
-	quorate.dev/compare/load => ../load
+	quorate.example/compare/load => ../load
 )

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	quorate "github.com/quorate/quorate/client/go"
-	"quorate.dev/compare/load"
+	"quorate.example/compare/load"
 )
 
 func value() []byte {

@@ -1,4 +1,4 @@
-module quorate.dev/compare/immudb-load
+module quorate.example/compare/immudb-load
 
 go 1.26.0
 
@@ -74,6 +74,6 @@ tool github.com/codenotary/immudb/cmd/immudb
 // As immudb's own module has it.
 replace github.com/takama/daemon v0.12.0 => github.com/codenotary/daemon v0.0.0-20200507161650-3d4bcb5230f4
 
-require quorate.dev/compare/load v0.0.0
+require quorate.example/compare/load v0.0.0
 
-replace quorate.dev/compare/load => ../load
+replace quorate.example/compare/load => ../load

@@ -15,7 +15,7 @@ import (
 	"github.com/codenotary/immudb/pkg/api/schema"
 	immudb "github.com/codenotary/immudb/pkg/client"
 
-	"quorate.dev/compare/load"
+	"quorate.example/compare/load"
 )
 
 // batch is how many keys a call of SetAll writes.

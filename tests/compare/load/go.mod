@@ -1,3 +1,3 @@
-module quorate.dev/compare/load
+module quorate.example/compare/load
 
 go 1.26.0

@@ -87,5 +87,9 @@ metadata:
   labels: {{ $monitoring.labels | default dict | toJson }}
 spec:
   {{- $hours := $monitoring.prometheusRule.backupMaxAgeHours | default 26 | int }}
-  {{- .Files.Get "alerts.yml" | replace "26 * 3600" (printf "%d * 3600" $hours) | replace "offset 26h" (printf "offset %dh" $hours) | trim | nindent 2 }}
+  {{- $rules := .Files.Get "alerts.yml" }}
+  {{- with $monitoring.prometheusRule.manualUrl }}
+  {{- $rules = regexReplaceAllLiteral `runbook_url: "[^"]*/operations/` $rules (printf `runbook_url: "%s/operations/` (trimSuffix "/" .)) }}
+  {{- end }}
+  {{- $rules | replace "26 * 3600" (printf "%d * 3600" $hours) | replace "offset 26h" (printf "offset %dh" $hours) | trim | nindent 2 }}
 {{- end }}

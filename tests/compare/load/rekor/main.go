@@ -16,7 +16,7 @@ import (
 	"os"
 	"time"
 
-	"quorate.dev/compare/load"
+	"quorate.example/compare/load"
 )
 
 const request = `{"hashedRekordRequestV002":{"digest":%q,"signature":{"content":%q,` +
