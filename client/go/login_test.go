@@ -89,6 +89,9 @@ func TestALoginIsRenewedOnceAndChoosesItsPrincipal(t *testing.T) {
 	}
 	defer c.Run("access", "issuer", "remove", name)
 	home := savedContext(t, c)
+	// The command line does not wait for a person in a CI job. Setenv restores the variable afterwards.
+	t.Setenv("CI", "")
+	os.Unsetenv("CI")
 	run := func(args ...string) {
 		command := c.Command(testcluster.Binary(), args...)
 		command.Env = os.Environ()

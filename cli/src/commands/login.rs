@@ -158,7 +158,10 @@ fn method(global: &Global, args: &Args, contexts: &Path) -> Result<Method, CliEr
         }
         // A job that lacks its token must fail at once, instead of waiting for a person.
         if std::env::var_os("CI").is_some() && !io::stdin().is_terminal() {
-            return typed();
+            return Err(CliError::usage(
+                "this job has neither an identity token nor an API key (CI is set, so no person is asked)",
+                "set QUORATE_ID_TOKEN or QUORATE_API_KEY (docs/operations/jobs.md); to confirm in a browser, give --issuer",
+            ));
         }
     }
     people::log_in(global, issuer.as_deref(), contexts)?.map_or_else(typed, |login| Ok(Method::Token(login)))
