@@ -22,7 +22,7 @@ use crate::verbose;
 #[derive(Debug, Parser)]
 #[command(
     name = "quorate",
-    version,
+    version = env!("QUORATE_BUILD_VERSION"),
     after_help = "\
 Examples:
   quorate dev                 # starts three nodes on this machine; Ctrl-C stops them

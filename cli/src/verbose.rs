@@ -24,7 +24,7 @@ pub(crate) fn start(global: &Global, command: &clap::Command, matches: &ArgMatch
         return;
     }
     LOG.get_or_init(|| (Output::new(global.output.documents(), false), Stopwatch::start()));
-    log(&format!("quorate {}", env!("CARGO_PKG_VERSION")));
+    log(&format!("quorate {}", env!("QUORATE_BUILD_VERSION")));
     let options = command.get_arguments().filter(|option| option.is_global_set());
     let given = options.filter_map(|option| match matches.value_source(option.get_id().as_str())? {
         ValueSource::CommandLine => Some(format!("--{}", option.get_long()?)),

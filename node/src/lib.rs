@@ -23,6 +23,7 @@
 //! * [`lifecycle`]: starts, runs and stops the node
 //! * [`join`]: turns an invitation into a new node
 //! * [`doctor`]: checks a node's host
+//! * [`build_info`]: the commit that the status reports
 #![forbid(unsafe_code)]
 
 pub mod activity;
@@ -30,6 +31,7 @@ pub mod api;
 pub mod audit_trail;
 pub mod background;
 pub mod blocks;
+pub mod build_info;
 pub mod consensus;
 pub mod context;
 pub mod conviction;

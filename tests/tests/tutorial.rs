@@ -63,6 +63,8 @@ fn placeholder(before: &str, word: &str, after: &str) -> Option<String> {
         ("<key>", word.len() == 16 && is_hex(word)),
         ("<pid>", before == "pid" && is_number(word)),
         ("<version>", is_number(word) && word.matches('.').count() == 2),
+        // A build from a copy of the source without Git does not know its commit.
+        ("<commit>", before.ends_with('…') && after.is_empty() && (is_hex(word) || word == "-")),
         ("<root>", word.strip_suffix('…').is_some_and(is_hex) || (before == "root" && is_hex(word))),
     ];
     kinds.into_iter().find(|(_, applies)| *applies).map(|(kind, _)| kind.to_owned())

@@ -127,7 +127,7 @@ def page(binary: Path) -> Iterator[str]:
         yield f"**{title}**"
         yield command_table(["quorate"], commands)
     yield f"## {GLOBAL}"
-    yield "Every command accepts these options and `--help`. `quorate --version` prints the version."
+    yield "Every command accepts these options and `--help`. `quorate --version` prints the version and the commit."
     yield option_table("Option", read_help(binary, ["quorate", OPTIONS]).sections[GLOBAL])
     for name in root.commands:
         yield from command(binary, ["quorate", name], root)

@@ -9,7 +9,7 @@ use crate::error::{CliError, Exit};
 These options can stand before or after the name of a command. A flag overrides its variable, and
 both override the context. `quorate context add` saves the connection options under a name. Of the
 output formats, csv is for sql, impact and export, and jsonl for sql and export. `quorate --version`
-prints the version.
+prints the version and the commit.
 
   quorate options
   quorate --context prod --ledger builds get greeting

@@ -88,7 +88,9 @@ async fn serve(config: NodeConfig, args: &Args, logging: Logging) -> Result<Exit
             asking.notify_one();
         }
     });
-    tracing::info!(node = id, version = env!("CARGO_PKG_VERSION"), "starting");
+    let commit = env!("QUORATE_BUILD_COMMIT");
+    quorate_node::build_info::set_commit(commit);
+    tracing::info!(node = id, version = env!("CARGO_PKG_VERSION"), commit, "starting");
     serve_console(&config).await?;
     let ended = lifecycle::run(config, stopped, reload, |running| systemd::serving(running.http)).await;
     ended.map_err(|error| match error.is_configuration() {

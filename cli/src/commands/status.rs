@@ -253,6 +253,7 @@ fn table(status: &Document) -> String {
         "HISTORY",
         "LOG ROOT",
         "STATE ROOT",
+        "COMMIT",
     ]);
     for replica in &status.replicas {
         table.row([
@@ -268,6 +269,7 @@ fn table(status: &Document) -> String {
             replica.history.unwrap_or("-"),
             &short(&replica.log_root),
             &short(&replica.state_root),
+            replica.commit.as_deref().unwrap_or("-"),
         ]);
     }
     format!("{}\n{table}{}", heading(status), all_notes(status))
@@ -359,7 +361,7 @@ mod tests {
         let expected = concat!(
             r#"{"schema": 1,"kind": "status","ledger": "default","cluster": "acme/0a1b2c3d","leader": "1","closed": true,"#,
             r#""roots": "unknown","compared_size": "26","verified": false,"evidence": null,"replicas": [{"endpoint": "https://b:1","error": "refused","node": null,"#,
-            r#""version": null,"wire": null,"role": null,"leader": null,"term": null,"lag": null,"size": null,"#,
+            r#""version": null,"commit": null,"wire": null,"role": null,"leader": null,"term": null,"lag": null,"size": null,"#,
             r#""certified_size": null,"log_root": null,"state_root": null,"memory_bytes": null,"written_bytes": null,"#,
             r#""fault": null,"limitation": null,"refused_peers": [],"kept_evidence": null,"convicted": [],"upkeep": null,"proven_log_root": null,"signed_by_itself": null,"distrust": null,"history": null,"frozen": null,"dropped": null,"state": null}]}"#
         );

@@ -191,6 +191,26 @@ fn what_is_wrong_with_a_node_is_said_and_nothing_is_started() {
 }
 
 #[test]
+fn the_version_and_the_status_show_the_commit() {
+    let commit = env!("QUORATE_BUILD_COMMIT");
+    let git_finds =
+        |name: &str| Command::new("git").args(["cat-file", "-e", name]).output().unwrap().status.success();
+    if !git_finds("HEAD:./build.rs") {
+        return;
+    }
+    // Not compared with HEAD, which may have moved since the build.
+    assert!(commit.len() == 10 && git_finds(&format!("{commit}^{{commit}}")), "{commit:?}");
+    let home = tempfile::tempdir().unwrap();
+    let printed = |arguments: &[&str]| String::from_utf8(run(home.path(), arguments).stdout).unwrap();
+    assert_eq!(printed(&["--version"]), format!("quorate {} ({commit})\n", env!("CARGO_PKG_VERSION")));
+
+    let _dev = Dev::start(home.path(), &["--nodes", "1"]);
+    assert!(printed(&["status"]).contains(&format!("  {commit}\n")));
+    let status: Value = serde_json::from_str(&printed(&["status", "-o", "json"])).unwrap();
+    assert_eq!(status["replicas"][0]["commit"], commit);
+}
+
+#[test]
 #[cfg(target_os = "linux")]
 fn the_program_is_built_to_give_freed_memory_back_soon() {
     let home = tempfile::tempdir().unwrap();

@@ -3765,6 +3765,8 @@ type StatusResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Version of the node's binary.
 	Version string `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
+	// First hex digits of the commit that the binary was built from. Empty if it is unknown, and before 0.3.0.
+	Commit string `protobuf:"bytes,71,opt,name=commit,proto3" json:"commit,omitempty"`
 	// Origin of the cluster: `<name>/<first 8 hex digits of the cluster id>`.
 	Cluster string `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	// The 16-byte cluster id.
@@ -3877,6 +3879,13 @@ func (*StatusResponse) Descriptor() ([]byte, []int) {
 func (x *StatusResponse) GetVersion() string {
 	if x != nil {
 		return x.Version
+	}
+	return ""
+}
+
+func (x *StatusResponse) GetCommit() string {
+	if x != nil {
+		return x.Commit
 	}
 	return ""
 }
@@ -5102,10 +5111,11 @@ const file_quorate_v1_ledger_proto_rawDesc = "" +
 	"\vstate_proof\x18\x03 \x01(\fR\n" +
 	"stateProof\x12$\n" +
 	"\x04item\x18\x04 \x01(\v2\x10.quorate.v1.ItemR\x04item\"\x0f\n" +
-	"\rStatusRequest\"\xb7\n" +
+	"\rStatusRequest\"\xcf\n" +
 	"\n" +
 	"\x0eStatusResponse\x12\x18\n" +
-	"\aversion\x18\x01 \x01(\tR\aversion\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\tR\aversion\x12\x16\n" +
+	"\x06commit\x18G \x01(\tR\x06commit\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\fR\tclusterId\x12\x17\n" +

@@ -39,7 +39,7 @@ use metrics::Metrics;
 /// Run Quorate clusters on Kubernetes
 #[derive(Debug, Parser)]
 #[command(
-    version,
+    version = env!("QUORATE_BUILD_VERSION"),
     after_help = "It runs in a Pod, where it reaches the members by their names. docs/kubernetes.md shows how to install it."
 )]
 struct Args {
@@ -105,7 +105,11 @@ async fn run(args: Args) -> Result<()> {
     let context = Arc::new(Context { client, instance, assigns_users, connections: Default::default() });
     let controllers = Controllers { context, namespace: args.namespace };
     let work = async move {
-        tracing::info!(version = env!("CARGO_PKG_VERSION"), "waiting for the Lease");
+        tracing::info!(
+            version = env!("CARGO_PKG_VERSION"),
+            commit = env!("QUORATE_BUILD_COMMIT"),
+            "waiting for the Lease"
+        );
         leads.wait_for(|leads| *leads).await?;
         tracing::info!("this replica leads");
         tokio::select! {

@@ -15,6 +15,8 @@ pub(super) struct Replica {
     pub(super) error: Option<String>,
     pub(super) node: Option<String>,
     pub(super) version: Option<String>,
+    /// The commit that its binary was built from, if it reports one.
+    pub(super) commit: Option<String>,
     /// Versions of the protocol between nodes that it speaks: `1`, or `1-3`.
     pub(super) wire: Option<String>,
     pub(super) role: Option<String>,
@@ -108,6 +110,7 @@ impl Replica {
             error: None,
             node: Some(status.node_id.to_string()),
             version: Some(status.version.clone()),
+            commit: some(&status.commit),
             wire: Some(wire(status)),
             role: Some(status.role.clone()),
             leader: leader.map(|leader| leader.to_string()),

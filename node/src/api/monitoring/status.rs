@@ -49,6 +49,7 @@ impl Api {
         let (scrub, (server, peer)) = (parts.activity.scrub.now(), parts.activity.certificates.now());
         v1::StatusResponse {
             version: env!("CARGO_PKG_VERSION").to_owned(),
+            commit: crate::build_info::commit().to_owned(),
             cluster: parts.node.cluster.origin.as_str().to_owned(),
             cluster_id: parts.node.cluster.id.as_bytes().to_vec().into(),
             node_id: parts.node.id.get(),

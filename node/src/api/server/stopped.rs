@@ -194,6 +194,7 @@ impl Ledger for Stopped {
         let (fault, limitation) = if is_fault { (why, String::new()) } else { (String::new(), why) };
         Ok(Response::new(v1::StatusResponse {
             version: env!("CARGO_PKG_VERSION").to_owned(),
+            commit: crate::build_info::commit().to_owned(),
             cluster: self.cluster.origin.as_str().to_owned(),
             cluster_id: self.cluster.id.as_bytes().to_vec().into(),
             node_id: self.id.get(),
