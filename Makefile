@@ -22,7 +22,7 @@ help:
 	@echo 'make lies         Inject Byzantine faults, and print how each is detected'
 	@echo 'make compare      Benchmark a cluster against etcd'
 	@echo 'make site         Build the manual as a searchable site'
-	@echo 'make package      Build a Debian package'
+	@echo 'make dist         Build the packages of a release, for x86_64 and aarch64'
 	@echo 'make clean        Remove the build outputs'
 	@echo 'make help-all     List all targets'
 
@@ -39,11 +39,13 @@ help-all:
 	@echo '  make screenshots     Regenerate the screenshots of the console'
 	@echo '  make monitoring      Regenerate deploy/monitoring after a change to the metrics or to tools/monitoring'
 	@echo 'Packaging (docs/install.md):'
-	@echo '  make build-pgo       Build the binary with profile-guided optimisation, as the next two targets do'
-	@echo '  make package         Build a Debian package; package-test runs a cluster from it (needs root)'
-	@echo '  make archive         Build a tarball for Linux with glibc 2.28 or later; archive-test runs it on Debian 11 (needs root)'
-	@echo '  make wheel           Build the client-only binary for pip and pipx; wheel-test runs it against a cluster'
-	@echo '  make gate-packages   Build the packages quorate-apt and quorate-dnf (docs/packages.md)'
+	@echo '  make dist            Build every file of a release from the last commit, in $(DIST) (needs root)'
+	@echo '  make release         Sign and notarize those files in the current context (SIGNING_KEY=FILE)'
+	@echo '  make package         Build only the Debian package and the RPM, for this machine, in $(CARGO_TARGET_DIR)/package'
+	@echo '  make archive         Likewise, the tarball'
+	@echo '  make wheel           Likewise, the client-only program as a wheel and a tarball'
+	@echo '  make gate-packages   Likewise, quorate-apt and quorate-dnf (docs/packages.md)'
+	@echo '  make build-pgo       Build a binary for this machine with profile-guided optimisation'
 	@echo 'Testing (CONTRIBUTING.md):'
 	@echo '  make check           Check formatting, and run the lints and unit tests'
 	@echo '  make test            Run those checks, and test the cluster and the applications end to end'
@@ -54,6 +56,8 @@ help-all:
 	@echo '  make release-test    Run the cluster tests against the release build'
 	@echo '  make admission-matrix Test the emergency exits of admission while the webhook, a registry or the ledger fails'
 	@echo '  make gateway-long    Test the gateway with two versions of cosign, Fulcio and a timestamp authority'
+	@echo '  make dist-test       Install and use the files of a release where there is no compiler, and on aarch64 under QEMU (needs root)'
+	@echo '  make source-test     Install from a git URL, and check that a second build of the client-only program is identical'
 	@echo '  make deployment-test Run the steps of docs/operations/deployment.md on machines with systemd (needs root)'
 	@echo '  make compose-test    Run the steps of deploy/compose/README.md with a private Docker daemon (needs root)'
 	@echo '  make traces-test     Send traces from a build with the otel feature to a real receiver (docs/operations/log.md)'
@@ -157,38 +161,32 @@ screenshots: build-console
 
 # Packaging
 
-.PHONY: build-pgo package portable archive wheel gate-packages
+.PHONY: build-pgo setup-dist dist release package archive wheel gate-packages
 HOST = $(shell rustc --print host-tuple)
 PGO_BINARY = $(CARGO_TARGET_DIR)/$(HOST)/release/quorate
-PORTABLE := $(CARGO_TARGET_DIR)/portable/bin/quorate
+DIST := $(CARGO_TARGET_DIR)/dist
+DIST_BINARY = $(CARGO_TARGET_DIR)/portable/commits/$(shell git rev-parse HEAD)/$(shell uname -m)/quorate
 
 build-pgo: page
 	tools/with-pgo $(PGO_BINARY) cargo build --locked --release --target $(HOST)
 
-package: build-pgo
-	rm -f $(CARGO_TARGET_DIR)/package/{*.deb*,SHA256SUMS*}
-	tools/package $(PGO_BINARY) $(CARGO_TARGET_DIR)/package
+setup-dist:
+	@tools/setup --dist
 
-# Builds the last commit with the command that docs/install.md gives to users without a clone, and adds the profile.
-portable: page
-	@git diff --quiet HEAD || { echo 'the tarball is built from the last commit: commit or stash your changes' >&2; exit 1; }
-	QUORATE_PAGE=$(CURDIR)/client/web/embedded tools/with-pgo $(PORTABLE) \
-		tools/portable cargo install --locked --force --target $(HOST) --git file://$(CURDIR) --rev $$(git rev-parse HEAD) \
-		--config .cargo/config.toml --root $(CARGO_TARGET_DIR)/portable quorate-cli
+dist: setup-dist
+	$(MAKE) -f tools/dist.mk dist OUT=$(DIST)
 
-archive: portable
-	tools/archive $(PORTABLE) $(CARGO_TARGET_DIR)/package
+release:
+	@[ -f '$(SIGNING_KEY)' ] || { echo 'set SIGNING_KEY to the file of the SSH key that signs the checksums' >&2; exit 2; }
+	tools/release $(DIST) '$(SIGNING_KEY)'
 
-wheel: page
-	tools/wheel $(CARGO_TARGET_DIR)/package
-
-GATE_BINARY := $(CARGO_TARGET_DIR)/portable/quorate-client
-
-gate-packages: setup-tests
-	tools/portable cargo build --locked --release --no-default-features
-	strip -o $(GATE_BINARY) $(CARGO_TARGET_DIR)/portable/release/quorate
-	tools/gate-packages apt $(GATE_BINARY) $(CARGO_TARGET_DIR)/package
-	tools/gate-packages dnf $(GATE_BINARY) $(CARGO_TARGET_DIR)/package
+# Parts of a release, for this machine's architecture only.
+package: PARTS := deb rpm
+archive: PARTS := tar
+wheel: PARTS := wheel client
+gate-packages: PARTS := gates
+package archive wheel gate-packages: setup
+	$(MAKE) -f tools/dist.mk $(PARTS:=-$(shell uname -m)) OUT=$(CARGO_TARGET_DIR)/package
 
 # make check
 
@@ -330,7 +328,7 @@ operator:
 
 # make test-long
 
-LONG_TESTS := doc lint-features release-test compat-long upgrade-test fuzz-short wheel-test package-test deployment-test archive-test compose-test traces-test import kubernetes completeness life rotation hostile \
+LONG_TESTS := doc lint-features release-test compat-long upgrade-test fuzz-short dist-test source-test deployment-test compose-test traces-test import kubernetes completeness life rotation hostile \
 	gateway-long second-year trail-rotations follower-model network-matrix simulation jepsen
 .PHONY: test-long $(LONG_TESTS) fuzz planted-bugs planted-app-bugs lies conviction-bench drills admission-matrix
 KEYS ?= 1000000
@@ -394,17 +392,16 @@ fuzz-short: setup
 fuzz: setup
 	tests/fuzz/run long
 
-wheel-test: build
-	tools/deploy-test $(QUORATE) wheel
+DIST_TEST = QUORATE_DIST=$(DIST) tools/deploy-test $(DIST_BINARY)
 
-package-test: build-pgo
-	tools/deploy-test $(PGO_BINARY) package debian
+dist-test: dist
+	$(DIST_TEST) tarball deb rpm_package wheels npm_package release_images other_architecture signed_release debian
 
-deployment-test: build-pgo build-all
-	tools/deploy-test $(PGO_BINARY) deployment
+source-test: dist
+	$(DIST_TEST) git_url reproducible
 
-archive-test: portable
-	tools/deploy-test $(PORTABLE) archive
+deployment-test: dist build-all
+	$(DIST_TEST) deployment
 
 compose-test: build
 	tools/deploy-test $(QUORATE) compose_readme

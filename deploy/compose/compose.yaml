@@ -4,8 +4,6 @@ name: quorate
 
 x-common: &common
   image: ${QUORATE_IMAGE:-quorate}
-  # The project publishes no image, so an image of that name in a registry is not Quorate.
-  pull_policy: ${QUORATE_PULL_POLICY:-never}
   read_only: true
   user: "65532:65532"
   cap_drop: [ALL]

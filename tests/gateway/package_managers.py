@@ -1,6 +1,7 @@
 """Real apt and dnf with scratch roots and local repositories. Their gates come from the packages that users install."""
 
 import os
+import subprocess
 
 from harness import ROOT, require
 
@@ -35,7 +36,9 @@ class PackageManager:
         self.root.mkdir()
         # A script stands in for the binary, which would take long to compress.
         (self.dir / "quorate").write_text(f'#!/bin/sh\nexec {os.environ["QUORATE_BIN"]} "$@"\n')
-        work.sh(f"cd {self.dir}; chmod +x quorate; {ROOT}/tools/gate-packages {self.kind} quorate .")
+        (self.dir / "quorate").chmod(0o755)
+        require("go")
+        subprocess.run([ROOT / "tools/package", self.kind, "quorate", "."], cwd=self.dir, check=True)
         self.unpack_gate()
         self.command = f"{self.gate}/usr/bin/quorate-gate"
         work.sh(f"{self.command} context add ledger {connection or work.reader()}")

@@ -20,6 +20,19 @@ operator_image() {
   container_image operator "${QUORATE_OPERATOR_BIN:?name the binary of the operator}" quorate-operator
 }
 
+# The images of a release, for this machine's architecture.
+release_images() {
+  say "container: the OCI archives of the release"
+  local container
+  container_prepare || return 0
+  container="$(build from "oci-archive:$(dist_file 'quorate-operator-*.oci.tar')")"
+  container_contents quorate-operator
+  container="$(build from "oci-archive:$(dist_file 'quorate-[0-9]*.oci.tar')")"
+  container_contents quorate
+  container_node "$container" 65532:65532
+  container_node "$container" 1000680000:0
+}
+
 container_prepare() {
   if [ "$(id -u)" != 0 ]; then skip "container: needs root"; return 1; fi
   have buildah buildah && have debootstrap debootstrap && have ip iproute2 ||
@@ -34,7 +47,11 @@ container_image() {
     tools/image "$1" "$2" localhost/quorate-base "localhost/$3-test" >"$work/build.log" 2>&1 ||
     { cat "$work/build.log"; fail "the image cannot be built"; }
   container="$(build from "localhost/$3-test")"
-  build run --isolation chroot "$container" -- "$3" --version || fail "$3 does not run in its image"
+  container_contents "$3"
+}
+
+container_contents() {
+  build run --isolation chroot "$container" -- "$1" --version || fail "$1 does not run in its image"
   [ "$(build run --isolation chroot "$container" -- id -u)" = 65532 ] || fail "the image runs as root"
   build run --isolation chroot "$container" -- grep -q 'BEGIN CERTIFICATE' /etc/ssl/certs/ca-certificates.crt ||
     fail "the image has no certificate authorities"

@@ -8,13 +8,13 @@ debian_groups=()
 debian() {
   say "from the package to a restore: docs/operations/debian.md"
   if [ "$(id -u)" != 0 ]; then skip "debian: needs root"; return; fi
-  have dh debhelper && have debootstrap debootstrap && have ip iproute2 && have systemd-nspawn systemd-container ||
-    { skip "debian: debhelper, debootstrap or systemd-container is missing and cannot be installed"; return; }
+  have debootstrap debootstrap && have ip iproute2 && have systemd-nspawn systemd-container ||
+    { skip "debian: debootstrap or systemd-container is missing and cannot be installed"; return; }
   local MACHINES=(ledger-{1..5} admin) work="$work/booted" ns="$ns-booted" machine_mode=booted tar name block names
   mkdir -p "$work/blocks"
   tar="$(base_system "" systemd,curl)" && machines_network || { skip "debian: no base system or no network namespaces"; return; }
-  DEB_BUILD_OPTIONS=noautodbgsym tools/package "$quorate" "$work/home" 0.0.1 >/dev/null
-  DEB_BUILD_OPTIONS=noautodbgsym tools/package "$quorate" "$work/home/new" >/dev/null
+  RELEASE=0 tools/package deb "$quorate" "$work/home" >/dev/null
+  tools/package deb "$quorate" "$work/home/new" >/dev/null
   for name in "${MACHINES[@]}"; do debian_boot "$name" "$tar"; done
   machines_blocks docs/operations/debian.md
   for block in "$work"/blocks/*.sh; do

@@ -6,15 +6,15 @@
 deployment() {
   say "from three machines to a complete deployment: docs/operations/deployment.md"
   if [ "$(id -u)" != 0 ]; then skip "deployment: needs root"; return; fi
-  have dh debhelper && have debootstrap debootstrap && have ip iproute2 && have systemd-nspawn systemd-container &&
+  have debootstrap debootstrap && have ip iproute2 && have systemd-nspawn systemd-container &&
     have openssl openssl && have npm npm ||
-    { skip "deployment: debhelper, debootstrap, systemd-container, openssl or npm is missing and cannot be installed"; return; }
+    { skip "deployment: debootstrap, systemd-container, openssl or npm is missing and cannot be installed"; return; }
   local booted=(ledger-{1..3} admin job laptop) work="$work/deployment" ns="$ns-deploy" machine_mode=booted tar name block
   local MACHINES=("${booted[@]}" sso) machine_variables
   mkdir -p "$work/blocks"
   tar="$(base_system "" systemd,curl)" && machines_network || { skip "deployment: no base system or no network namespaces"; return; }
   sed -i 's/sso.example$/& ci.example s3.example/' "/etc/netns/$ns"-*/hosts
-  DEB_BUILD_OPTIONS=noautodbgsym tools/package "$quorate" "$work/home" >/dev/null
+  tools/package deb "$quorate" "$work/home" >/dev/null
   machines_blocks docs/operations/deployment.md
   deployment_company
   for name in "${booted[@]}"; do

@@ -1,4 +1,7 @@
-"""A release passes each check of docs/install.md, and fails it once it is altered. Usage: release.py QUORATE ARCHIVE NEW_FOLDER"""
+"""A signed release passes each check of docs/install.md, and fails it once it is altered.
+
+Usage: release.py QUORATE COPY_OF_RELEASE NEW_DIRECTORY
+"""
 
 import json
 import re
@@ -13,37 +16,48 @@ from cluster import Cluster
 ROOT = Path(__file__).resolve().parents[2]
 
 
-def main(quorate, archive, folder):
-    archive = Path(archive)
-    release = archive.parent
-    with Cluster(quorate, folder) as cluster:
+def components(cluster: Cluster, file: Path) -> set[str]:
+    """The names in the SBOM that the ledger has for this file."""
+    saved = cluster.folder / f"{file.name}.json"
+    cluster.run("inspect", str(file), "--save-sbom", str(saved))
+    return {component["name"] for component in json.loads(saved.read_text())["components"]}
+
+
+def main(quorate: str, directory: str, work: str) -> None:
+    release = Path(directory)
+    packages = sorted(file for file in release.iterdir() if file.name != "SHA256SUMS" and not file.name.endswith(".cdx.json"))
+    tarball, wheel, image = (min(release.glob(name)) for name in ("quorate-[0-9]*64.tar.gz", "quorate_cli-*.whl", "quorate-[0-9]*.oci.tar"))
+    packages.remove(release / "COMMIT")
+    with Cluster(quorate, work) as cluster:
         cluster.start_nodes()
         key = cluster.folder / "key"
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True)
-        # Cargo needs the real home. No setting of the user's may lead to another ledger.
-        variables = {name: value for name, value in environ.items() if not name.startswith("QUORATE_")}
-        variables |= {"QUORATE_CONFIG": f"{folder}/.config/quorate/contexts.toml", "QUORATE_TRUST_DIR": f"{folder}/trust"}
-        subprocess.run([ROOT / "tools/release", quorate, release, key], env=variables, check=True)
-        cluster.run("authenticate", str(archive))
-        cluster.run("inspect", str(archive), "--save-sbom", "kept.json")
-    names = {component["name"] for component in json.loads((cluster.folder / "kept.json").read_text())["components"]}
-    assert {"librocksdb-sys", "openraft", "quorate-core"} <= names and "proptest" not in names, names
+        subprocess.run([ROOT / "tools/release", release, key], env=cluster.variables, check=True)
+        cluster.run("authenticate", f"oci://{image}", *map(str, packages))
+        full, client, in_image = (components(cluster, file) for file in (tarball, wheel, image))
+    assert {"librocksdb-sys", "openraft", "quorate-core"} <= full and "proptest" not in full, full
+    assert "quorate-core" in client and "librocksdb-sys" not in client, client
+    assert {"librocksdb-sys", "libc6"} <= in_image, in_image
 
+    # The cluster has stopped, so the receipts are verified offline.
     shutil.copy(cluster.folder / "cluster/client/default.policy", release / "releases.policy")
     (release / "allowed_signers").write_text(f"releases@example.org {key.with_suffix('.pub').read_text()}")
-    checks = re.search(r"```sh @download\n(.*?)```", (ROOT / "docs/install.md").read_text(), re.S)[1].splitlines()
-    variables = cluster.variables | {"PATH": f"{Path(quorate).parent}:{environ['PATH']}", "FILE": archive.name}
+    block = re.search(r"```sh @download\n(.*?)```", (ROOT / "docs/install.md").read_text(), re.S)
+    assert block
 
-    def passed():
+    def passed(file: Path) -> list[bool]:
+        variables = {"HOME": str(release), "PATH": f"{Path(quorate).parent}:{environ['PATH']}", "FILE": file.name}
+        checks = block[1].splitlines()
         return [not subprocess.run(check, shell=True, cwd=release, env=variables, capture_output=True).returncode for check in checks]
 
-    assert passed() == [True, True, True], passed()
-    for file, expected in ((archive, [True, False, False]), (release / "SHA256SUMS", [False, True, True])):
+    for file in packages:
+        assert passed(file) == [True, True, True], (file, passed(file))
+    for file, expected in ((tarball, [True, False, False]), (release / "SHA256SUMS", [False, True, True])):
         original = file.read_bytes()
         file.write_bytes(original + b"\n")
-        assert passed() == expected, (file, passed())
+        assert passed(tarball) == expected, (file, passed(tarball))
         file.write_bytes(original)
-    print(f"signed and notarized with {len(names)} components; an altered archive and altered checksums are refused")
+    print(f"{len(packages)} files verify offline; an altered tarball and altered checksums are refused")
 
 
 if __name__ == "__main__":
