@@ -158,6 +158,15 @@ def test_the_gitlab_template_notarizes_and_gates(work):
     run(".quorate-gate", 4, gate="gate.toml")
 
 
+def test_the_projects_workflows_pass_actionlint_and_call_existing_targets(work):
+    work.sh(f"git init -q; cp -r {ROOT}/.github .; {require('actionlint')}")
+    makefile = (ROOT / "Makefile").read_text()
+    release = (ROOT / ".github/workflows/release.yml").read_text()
+    targets = " ".join(re.findall(r"make ([a-z -]+)", release)).split()
+    assert "dist" in targets
+    assert [target for target in targets if f"\n{target}:" not in makefile] == []
+
+
 def test_actionlint_accepts_the_action_and_the_manuals_workflow(work):
     """actionlint checks an action's metadata where a workflow uses it, and steps only within a workflow."""
     workflow = (ROOT / "docs/ci.md").read_text().split("```yaml\n")[1].split("```")[0]
