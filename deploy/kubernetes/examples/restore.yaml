@@ -6,7 +6,7 @@ metadata:
 spec:
   origin: ledger.example/prod
   image: registry.example/quorate
-  version: 0.2.0
+  version: 0.3.0
   hardened: true
   storage:
     size: 10Gi
