@@ -29,6 +29,8 @@ release_images() {
   container_contents quorate-operator
   container="$(build from "oci-archive:$(dist_file 'quorate-[0-9]*.oci.tar')")"
   container_contents quorate
+  build run --isolation chroot "$container" -- sh -ec 'for tool in cp expr grep install ls mktemp sed sleep; do $tool --version; done' >/dev/null ||
+    fail "a tool of the image lacks a library"
   container_node "$container" 65532:65532
   container_node "$container" 1000680000:0
 }

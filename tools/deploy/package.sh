@@ -74,8 +74,9 @@ deb() {
   new_system deb "" || return 0
   package="$(dist_file "quorate_*_$(dpkg --print-architecture).deb")"
   have lintian lintian || fail "lintian cannot be installed"
-  # RocksDB, SQLite and the compression libraries are linked statically, so that one binary runs on every distribution.
-  lintian --allow-root --fail-on error,warning --suppress-tags embedded-library "$package" || fail "lintian"
+  # The binary and the scripts are those of the RPM too, and the manual links to the changelog by its name in the source.
+  lintian --allow-root --fail-on error,warning "$package" \
+    --suppress-tags embedded-library,maintainer-script-calls-systemctl,wrong-name-for-upstream-changelog || fail "lintian"
   cp "$package" "$tree/release/new.deb"
   mv "$(RELEASE=0 tools/package deb "$quorate" "$tree/release")" "$tree/release/old.deb"
   (cd "$tree/release" && apt-get download -qq systemd-standalone-sysusers systemd-standalone-tmpfiles 2>/dev/null)
