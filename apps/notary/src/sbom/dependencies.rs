@@ -266,6 +266,10 @@ impl Graph {
                 let (name, node) = (name_of(&components[position]), forest.nodes.len());
                 queue.extend(children[position].iter().map(|child| (*child, Some(node))));
                 forest.by_name.entry(name.clone()).or_insert(node);
+                // Without a version or a URL, a component is shown by its name, but its artifact has a generic URL.
+                if !name.starts_with("pkg:") {
+                    forest.by_name.entry(Package::generic(&name, "").to_string()).or_insert(node);
+                }
                 forest.nodes.push((name, parent));
             }
         }
@@ -343,6 +347,16 @@ mod tests {
             "artifactRelationships": [{"parent": "b", "child": "a", "type": "dependency-of"},
             {"parent": "b", "child": "c", "type": "contains"}]}"#,
     ];
+
+    #[test]
+    fn a_component_with_only_a_name_has_a_path() {
+        let bom =
+            br#"{"bomFormat": "CycloneDX", "components": [{"name": "a", "components": [{"name": "b"}]}]}"#;
+        let components = Sbom::parse(bom).unwrap().components;
+        let dependencies = Dependencies::read(bom);
+        let parent = dependencies.parent_of(components.iter().find(|it| it.name == "pkg:generic/b").unwrap());
+        assert_eq!(parent.and_then(|node| dependencies.node(node)), Some(("a", None)));
+    }
 
     #[test]
     fn every_format_gives_the_same_path_also_inside_an_attestation() {
