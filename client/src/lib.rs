@@ -112,6 +112,8 @@ mod trust;
 mod values;
 
 pub use api_key::{ApiKey, ApiKeyError};
+#[cfg(feature = "fuzzing")]
+pub use archive::fuzz_archive_index;
 pub use archive::{
     ArchiveIndexWriter, ArchiveSource, ArchivedLog, IndexFile, TemporaryFile, check_archive_index,
 };

@@ -19,6 +19,8 @@ mod writer;
 pub use append::append_pipe;
 pub use error::Error;
 pub use file::append_file;
+#[cfg(feature = "fuzzing")]
+pub use file::fuzz_follower_state;
 pub use lines::{LineError, MAX_EVENT_BYTES};
 pub use options::{FileOptions, Options, UnfinishedLine};
 pub use read::{Event, Reader, Start};

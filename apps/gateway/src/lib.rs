@@ -26,6 +26,10 @@ mod server;
 mod telemetry;
 mod web;
 
+#[cfg(feature = "fuzzing")]
+pub use admission::fuzz_admission_review;
+#[cfg(feature = "fuzzing")]
+pub use api::{fuzz_if_match, fuzz_transaction_body};
 pub use config::{AdmissionConfig, Config, Limits, LogConfig, TlsFiles};
 pub use error::GatewayError;
 pub use expiry::expiring_signers;

@@ -21,6 +21,8 @@ mod continuity;
 mod database;
 mod documents;
 mod error;
+#[cfg(feature = "fuzzing")]
+pub mod fuzz;
 mod impact;
 mod index;
 mod json;

@@ -55,14 +55,14 @@ pub use rule::{Assessment, Background, Review, TrustedRecord};
 #[cfg(feature = "sbom")]
 pub use sbom::{Dependencies, Sbom, SbomError};
 pub use shell::shell_word;
-#[cfg(feature = "fuzzing")]
-pub use source::fuzz_repository_metadata;
 #[cfg(feature = "images")]
 pub use source::{
     Attachment, Attachments, ImagePlace, Layers, PullSecret, Registries, RegistryImage, Unread,
 };
 #[cfg(feature = "repositories")]
 pub use source::{Keyring, RepositoryPlace};
+#[cfg(feature = "fuzzing")]
+pub use source::{fuzz_registry_documents, fuzz_repository_metadata};
 pub use stored_file::StoredFile;
 pub use verdict::{Outcome, Verdict};
 #[cfg(feature = "client")]

@@ -4,6 +4,8 @@
 //! proofs, and the calls verify those as always. The checkpoint comes from the cluster, whose nodes keep certifying the final
 //! checkpoint of a dropped ledger.
 
+#[cfg(feature = "fuzzing")]
+mod fuzz;
 mod index;
 mod keys;
 mod known;
@@ -15,6 +17,8 @@ mod source;
 mod tables;
 mod writer;
 
+#[cfg(feature = "fuzzing")]
+pub use fuzz::fuzz_archive_index;
 pub(crate) use index::Index;
 pub(crate) use known::{Archives, Known, Offline, blocking};
 pub(crate) use requests::{FromArchive, Needs};

@@ -1,14 +1,15 @@
-//! What `notarize` reads: SBOMs, lists of hashes and version ranges.
+//! What `notarize` reads: SBOMs, lists of hashes, package URLs and version ranges.
 
 use std::collections::BTreeSet;
 
 use quorate_core::{hash::sha256, text::restore};
-use quorate_notary::{Package, PackageRange, Sbom, hash_list};
+use quorate_mirror::Subject;
+use quorate_notary::{Dependencies, Package, PackageRange, Sbom, hash_list};
 
 use crate::target::Target;
 
-pub(crate) fn targets() -> [Target; 3] {
-    [sboms(), hash_lists(), version_ranges()]
+pub(crate) fn targets() -> [Target; 5] {
+    [sboms(), dependency_graphs(), hash_lists(), package_urls(), version_ranges()]
 }
 
 /// Each component is listed once, and known by a digest of its name or by one that the document gives.
@@ -39,6 +40,59 @@ fn sboms() -> Target {
         }
         true
     })
+}
+
+/// The path from a component to the top of its SBOM ends, even if the document has cycles.
+fn dependency_graphs() -> Target {
+    let cyclonedx = r#"{"bomFormat":"CycloneDX","metadata":{"component":{"bom-ref":"r","name":"r"}},"components":[
+        {"bom-ref":"a","name":"a","purl":"pkg:npm/a@1","components":[{"name":"c"}]},{"bom-ref":"b","name":"b"}],
+        "dependencies":[{"ref":"r","dependsOn":["a"]},{"ref":"a","dependsOn":["b"]},{"ref":"b","dependsOn":["a"]}]}"#;
+    let spdx = r#"{"spdxVersion":"SPDX-2.3","packages":[{"SPDXID":"a","name":"a"},{"SPDXID":"b","name":"b"}],
+        "relationships":[{"spdxElementId":"a","relationshipType":"DEPENDS_ON","relatedSpdxElement":"b"}]}"#;
+    let statement = format!(
+        r#"{{"_type":"https://in-toto.io/Statement/v1","predicateType":"https://cyclonedx.org/bom","predicate":{cyclonedx}}}"#
+    );
+    Target::new("sbom-dependencies", [cyclonedx, spdx, statement.as_str()], |input| {
+        let graph = Dependencies::read(input);
+        for (node, (_, parent)) in (0..).map_while(|node| graph.node(node)).enumerate() {
+            assert!(parent.is_none_or(|parent| parent < node));
+        }
+        let components = Sbom::parse(input).map(|sbom| sbom.components).unwrap_or_default();
+        let parents: Vec<_> = components.iter().filter_map(|it| graph.parent_of(it)).collect();
+        assert!(parents.iter().all(|parent| graph.node(*parent).is_some()));
+        !parents.is_empty()
+    })
+}
+
+/// A package and its source package are the same when they are stored and read again, and an impact query can name the package.
+/// The input is a URL, and a line that names the source package.
+fn package_urls() -> Target {
+    let seeds = [
+        "pkg:npm/%40a/b@1.0%2Bc?x=y#z\n",
+        "pkg:deb/debian/liba@2-3?epoch=1\na (1:2-3)",
+        "pkg:rpm/fedora/a-libs@2-3\na-2-3.src.rpm",
+    ];
+    Target::new("package-url", seeds, |input| {
+        let text = String::from_utf8_lossy(input);
+        let (url, source) = text.split_once('\n').unwrap_or((&text, ""));
+        let subject = Subject::parse(url);
+        let Some(package) = Package::parse(url) else { return false };
+        if let Ok(Subject::Package(named)) = subject {
+            assert_eq!(named, package);
+        }
+        for package in package.source(source).into_iter().chain([package]).filter(has_unambiguous_spelling) {
+            assert_eq!(Package::parse(&package.url_with_epoch()), Some(package));
+        }
+        true
+    })
+}
+
+/// The spelling is frozen, because keys are derived from it. It does not preserve an escape in the type, a slash at the end of the
+/// name, or white space at the end of the URL.
+fn has_unambiguous_spelling(package: &Package) -> bool {
+    let url = package.to_string();
+    let kind = url.split('/').next().unwrap_or_default();
+    !kind.contains('%') && !url.contains("/@") && !url.ends_with(char::is_whitespace)
 }
 
 /// No line is passed over, and each gives the hash that is in it.

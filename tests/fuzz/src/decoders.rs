@@ -10,17 +10,18 @@ use base64::{Engine as _, prelude::BASE64_URL_SAFE_NO_PAD};
 use quorate_core::{
     checkpoint::Checkpoint,
     entry::{Leaf, Operation},
-    evidence::Evidence,
+    evidence::{Evidence, NodeKeys},
     hash::Hash,
     key::VerifierKey,
     login::Token,
     note::SignedNote,
     policy::Policy,
+    position::NodeId,
     receipt::Receipt,
     text,
     tree::tile::TilePath,
 };
-use quorate_model::{Ledger, Shown};
+use quorate_model::{ClusterKeys, Ledger, Shown};
 
 use crate::target::Target;
 
@@ -34,6 +35,8 @@ pub(crate) fn targets() -> Vec<Target> {
         r#"{"iss":"https://ci.example","aud":["a"],"sub":"job","exp":9}"#,
         "signature",
     ];
+    let policies =
+        [ledger.policy(), ledger.strict_policy(), ledger.policy().with_administrators([Hash::ZERO])];
     vec![
         Target::new("leaf", leaves, |input| {
             Leaf::decode(input).map(|leaf| assert_eq!(leaf.encode(), input)).is_ok()
@@ -50,7 +53,7 @@ pub(crate) fn targets() -> Vec<Target> {
         Target::new("key", [ledger.node_keys()[0].to_string()], stays::<VerifierKey>),
         Target::new("tile-path", ["tile/0/x001/234.p/5", "tile/entries/000"], stays::<TilePath>),
         Target::new("receipt", [receipt.to_string()], stays::<Receipt>),
-        Target::new("policy", [ledger.policy().to_bytes(), ledger.strict_policy().to_bytes()], |input| {
+        Target::new("policy", policies.iter().map(Policy::to_bytes), |input| {
             Policy::parse(input)
                 .map(|policy| assert_eq!(Policy::parse(policy.to_bytes()).unwrap(), policy))
                 .is_ok()
@@ -59,6 +62,7 @@ pub(crate) fn targets() -> Vec<Target> {
             let read = str::from_utf8(input).ok().and_then(|json| Evidence::parse(json).ok());
             read.map(|evidence| assert_eq!(Evidence::parse(&evidence.to_json()).unwrap(), evidence)).is_some()
         }),
+        convictions(&ledger),
         Target::new("token", [token.map(|part| BASE64_URL_SAFE_NO_PAD.encode(part)).join(".")], |input| {
             str::from_utf8(input).is_ok_and(|token| Token::read(token).is_ok())
         }),
@@ -72,6 +76,19 @@ fn parsed<T: FromStr>(input: &[u8]) -> Option<T> {
 
 fn stays<T: FromStr + Display + PartialEq + Debug>(input: &[u8]) -> bool {
     parsed::<T>(input).map(|value| assert_eq!(parsed(value.to_string().as_bytes()), Some(value))).is_some()
+}
+
+/// Submitted evidence convicts only the node that signed the fork.
+fn convictions(ledger: &Ledger) -> Target {
+    let cluster = ClusterKeys::new(1).origin();
+    let nodes: Vec<_> =
+        ledger.node_keys().into_iter().map(|cosigner| NodeKeys { cosigner, block: None }).collect();
+    Target::new("conviction", [fork(ledger).to_json()], move |input| {
+        let Ok(evidence) = Evidence::parse_submitted(&String::from_utf8_lossy(input)) else { return false };
+        let convicted = evidence.convicts(&cluster, &nodes).unwrap_or_default();
+        assert!(convicted.iter().all(|node| *node == NodeId::new(1)));
+        !convicted.is_empty()
+    })
 }
 
 fn fork(ledger: &Ledger) -> Evidence {

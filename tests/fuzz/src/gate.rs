@@ -1,13 +1,16 @@
 //! What a gate reads from its administrator and from package managers, and the metadata of their repositories.
 
+use std::path::Path;
+
 use quorate_gate::packages::apt::Transaction;
-use quorate_gate::packages::source_rpm;
+use quorate_gate::packages::{PackageFile, Repositories, source_rpm};
 use quorate_gate::{Enforcement, GatePolicy};
+use serde_json::json;
 
 use crate::target::Target;
 
-pub(crate) fn targets() -> [Target; 4] {
-    [policies(), apt_transactions(), rpm_headers(), repository_metadata()]
+pub(crate) fn targets() -> [Target; 5] {
+    [policies(), repository_rules(), apt_transactions(), rpm_headers(), repository_metadata()]
 }
 
 /// No policy leaves enforcement unless it has the key for that.
@@ -24,6 +27,35 @@ fn policies() -> Target {
         assert!(has_mode || policy.enforcement(false) == Enforcement::Enforce);
         assert!(!policy.exempts_repository("a_host_that_no_pattern_can_name/app"));
         true
+    })
+}
+
+/// A rule applies to the repository that it spells exactly, and no package escapes a final `*`. The input is a pattern, a line
+/// break, and what the dnf plugin says about a file.
+fn repository_rules() -> Target {
+    let rules = [
+        ("https://a:b@R.example:443/%64ebian/", "https://r.example/debian"),
+        ("tor+http://[::1]:80/*", "tor+http://[::1]/a"),
+        ("file:///srv/a", "file:/srv/a"),
+        ("updates", "updates"),
+    ];
+    let seeds = rules.map(|(pattern, uri)| {
+        format!(
+            "{pattern}\n{}",
+            json!({"path": "/a", "type": "deb", "name": "a", "version": "1", "repositories": [uri]})
+        )
+    });
+    Target::new("repository-rules", seeds, |input| {
+        let text = String::from_utf8_lossy(input);
+        let Some((pattern, file)) = text.split_once('\n') else { return false };
+        let Ok(file) = serde_json::from_str::<PackageFile>(file) else { return false };
+        let rules =
+            json!({"repository": [{"match": pattern, "gate": "own"}, {"match": "*", "gate": "other"}]});
+        let policies = serde_json::from_value::<Repositories>(rules).unwrap().policies(&file).unwrap();
+        let is_own = policies.contains(Path::new("own"));
+        assert!(!policies.is_empty());
+        assert!(is_own || !file.repositories.iter().any(|it| it == pattern));
+        is_own
     })
 }
 

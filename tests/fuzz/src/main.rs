@@ -6,13 +6,17 @@
 #![no_main]
 #![expect(clippy::unwrap_used, reason = "a panic is a finding")]
 
+mod admin;
+mod archived;
 mod artifact;
 mod backup;
 mod blocks;
 mod choices;
 mod decoders;
+mod facts;
 mod follower;
 mod gate;
+mod gateway;
 mod history;
 mod import;
 mod membership;
@@ -23,6 +27,7 @@ mod peer;
 mod range;
 mod sigstore;
 mod snapshot;
+mod stored;
 mod target;
 mod verifiers;
 
@@ -36,9 +41,13 @@ static TARGET: LazyLock<Target> = LazyLock::new(|| {
         .chain(artifact::targets())
         .chain(sigstore::targets())
         .chain(gate::targets())
+        .chain(gateway::targets())
+        .chain(admin::targets())
+        .chain(archived::targets())
+        .chain(stored::targets())
         .chain(otlp::targets())
         .chain(range::targets())
-        .chain([membership::target(), osv::target()])
+        .chain([facts::target(), membership::target(), osv::target()])
         .chain(import::targets());
     let mut all = pure.chain([blocks::target(), backup::target(), snapshot::target(), peer::target()]);
     let name = std::env::var("FUZZ_TARGET").unwrap_or_default();

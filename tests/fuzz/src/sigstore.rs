@@ -14,7 +14,7 @@ const ENVELOPE: &str = r#"{"payloadType": "application/vnd.in-toto+json",
 const HASHED: &str = r#"{"hashedRekordRequestV002": {"digest": "oXLO3K5HR0thXFTVEKXYSo3qMDLpWFh0MLQTU4vj8zM=",
     "signature": {"content": "MEUCIQCGSKG1WcSvL5bkZvhBtcHE7kre3ahb5FAwcc7AA5dnjAIgY/8+jep4bYPY6996FliewMsWhhA3ePxG3R+tPcYdy/k=", "verifier": VERIFIER}}}"#;
 /// Both come from the instance in the rules of `quorate-sigstore`. The bundle has entries of Rekor v1 and v2, an SCT and a timestamp.
-const ROOT: &str = include_str!("sigstore-trusted-root.json");
+pub(crate) const ROOT: &str = include_str!("sigstore-trusted-root.json");
 const BUNDLE: &str = include_str!("sigstore-bundle.json");
 
 pub(crate) fn targets() -> [Target; 5] {

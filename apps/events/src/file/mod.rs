@@ -8,6 +8,8 @@
 
 mod append;
 mod follower;
+#[cfg(feature = "fuzzing")]
+mod fuzz;
 mod listing;
 mod locate;
 mod log_file;
@@ -20,3 +22,5 @@ mod rotation;
 mod stored;
 
 pub use append::append_file;
+#[cfg(feature = "fuzzing")]
+pub use fuzz::fuzz_follower_state;

@@ -13,6 +13,8 @@ mod deadlines;
 mod digests;
 mod findings;
 mod flights;
+#[cfg(feature = "fuzzing")]
+mod fuzz;
 mod images;
 mod kubernetes;
 mod mirror;
@@ -26,4 +28,6 @@ mod tokens;
 mod webhook;
 mod workload;
 
+#[cfg(feature = "fuzzing")]
+pub use fuzz::fuzz_admission_review;
 pub(crate) use service::{Admission, authenticate};

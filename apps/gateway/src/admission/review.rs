@@ -78,7 +78,12 @@ impl Request {
 
     pub(super) async fn change(&self, api: &Api) -> Result<Change, Problem> {
         let scaled = if self.kind() == "Scale" { Some(self.scaled_workload(api).await) } else { None };
-        let spec = |object| PodSpec::of(self.kind(), scaled.as_ref().unwrap_or(object)).map_err(malformed);
+        self.change_of(scaled.as_ref())
+    }
+
+    /// A `Scale` has no images of its own, so they are read from `scaled`.
+    pub(super) fn change_of(&self, scaled: Option<&Value>) -> Result<Change, Problem> {
+        let spec = |object| PodSpec::of(self.kind(), scaled.unwrap_or(object)).map_err(malformed);
         let size = size_of(self.kind(), &self.object);
         Ok(Change {
             spec: spec(&self.object)?,

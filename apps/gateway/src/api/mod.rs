@@ -5,6 +5,8 @@ mod attestations;
 mod body;
 mod callers;
 mod conditions;
+#[cfg(feature = "fuzzing")]
+mod fuzz;
 mod gate;
 mod input;
 mod logs;
@@ -14,5 +16,7 @@ mod routes;
 mod writes;
 
 pub(crate) use callers::{Callers, IDLE_CALLER};
+#[cfg(feature = "fuzzing")]
+pub use fuzz::{fuzz_if_match, fuzz_transaction_body};
 pub(crate) use logs::Logs;
 pub(crate) use routes::routes;

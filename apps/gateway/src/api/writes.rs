@@ -48,7 +48,7 @@ struct Attribute {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct TransactionBody {
+pub(super) struct TransactionBody {
     writes: Vec<Object<Write>>,
     preconditions: Option<Vec<Object<Condition>>>,
 }
@@ -164,7 +164,12 @@ pub(super) async fn delete(call: Call) -> Result<Document, Problem> {
 }
 
 pub(super) async fn transaction(call: Call) -> Result<Document, Problem> {
-    let TransactionBody { writes, preconditions } = call.body()?;
+    let transaction = parse_transaction(call.body()?)?;
+    Ok(result(&call.ledger.commit(with_idempotency_key(&call, transaction)?).await?))
+}
+
+pub(super) fn parse_transaction(body: TransactionBody) -> Result<Transaction, Problem> {
+    let TransactionBody { writes, preconditions } = body;
     let mut transaction = Transaction::new();
     for (position, Object(condition)) in preconditions.into_iter().flatten().enumerate() {
         transaction = transaction.precondition(condition.parse(&format!("preconditions[{position}]"))?);
@@ -188,7 +193,7 @@ pub(super) async fn transaction(call: Call) -> Result<Document, Problem> {
             None => transaction.delete(key),
         };
     }
-    Ok(result(&call.ledger.commit(with_idempotency_key(&call, transaction)?).await?))
+    Ok(transaction)
 }
 
 fn with_idempotency_key(call: &Call, transaction: Transaction) -> Result<Transaction, Problem> {

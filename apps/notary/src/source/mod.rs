@@ -16,6 +16,8 @@ mod unchecked;
 pub use artifacts::Artifacts;
 pub use collect::{ParsedSbom, parse_sbom};
 pub(crate) use digest::{OTHER_DIGEST_LENGTHS, blocking, other_digests};
+#[cfg(feature = "fuzzing")]
+pub use image::fuzz_registry_documents;
 #[cfg(feature = "images")]
 pub use image::{Attachment, Attachments, ImagePlace, Layers, PullSecret, Registries, RegistryImage, Unread};
 pub use parse::Source;

@@ -31,7 +31,7 @@ pub struct Confirmation {
 }
 
 #[derive(Deserialize)]
-struct Metadata {
+pub(super) struct Metadata {
     issuer: String,
     token_endpoint: String,
     device_authorization_endpoint: Option<String>,
@@ -71,14 +71,14 @@ pub(super) async fn authorise(
 }
 
 impl Metadata {
-    fn device_endpoint(&self) -> Option<String> {
+    pub(super) fn device_endpoint(&self) -> Option<String> {
         // GitLab has the endpoint, but does not list it.
         let of_gitlab =
             || Some(format!("{}/oauth/authorize_device", self.token_endpoint.strip_suffix("/oauth/token")?));
         self.device_authorization_endpoint.clone().or_else(of_gitlab)
     }
 
-    fn scopes(&self, configured: &str) -> Vec<String> {
+    pub(super) fn scopes(&self, configured: &str) -> Vec<String> {
         let is_supported = |scope: &&str| self.scopes_supported.iter().any(|known| known == scope);
         let mut scopes: Vec<&str> = match configured.is_empty() {
             true => USUAL_SCOPES.into_iter().filter(is_supported).collect(),

@@ -4,6 +4,8 @@
 
 mod device;
 mod error;
+#[cfg(feature = "fuzzing")]
+pub mod fuzz;
 mod oauth;
 mod refresh;
 mod renewal;

@@ -100,7 +100,7 @@ impl<'c> AsyncHttpClient<'c> for Transport {
 }
 
 /// The response in the form that the RFCs specify. After an error from here, the device flow goes on polling.
-fn standardise(status: StatusCode, body: &[u8]) -> Result<(StatusCode, Value), HttpError> {
+pub(super) fn standardise(status: StatusCode, body: &[u8]) -> Result<(StatusCode, Value), HttpError> {
     let is_temporary = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
     let mut fields = match serde_json::from_slice::<Map<String, Value>>(body) {
         // The status of a refusal varies: Google uses 403 and 428, and some providers use 200.

@@ -26,6 +26,8 @@ mod tests;
 mod zstd;
 
 pub use place::ImagePlace;
+#[cfg(feature = "fuzzing")]
+pub use registry::fuzz_registry_documents;
 pub use registry::{Attachment, Attachments, PullSecret, Registries, RegistryImage, Unread};
 pub use store::Layers;
 #[cfg(feature = "repositories")]

@@ -277,7 +277,7 @@ fn is_unsupported(status: StatusCode) -> bool {
 }
 
 /// The target of `Link: <TARGET>; rel="next"`.
-fn next_page(headers: &HeaderMap) -> Option<&str> {
+pub(super) fn next_page(headers: &HeaderMap) -> Option<&str> {
     let values = headers.get_all(LINK).into_iter().filter_map(|value| value.to_str().ok());
     let mut links = values.flat_map(|value| value.split('<')).filter_map(|link| link.split_once('>'));
     links.find(|(_, parameters)| parameters.replace('"', "").contains("rel=next")).map(|(target, _)| target)

@@ -15,6 +15,8 @@ mod credential;
 mod download;
 #[cfg(feature = "repositories")]
 mod fetch;
+#[cfg(feature = "fuzzing")]
+mod fuzz;
 mod image;
 mod mirrors;
 mod reference;
@@ -32,6 +34,8 @@ mod transport;
 pub use auth_files::PullSecret;
 #[cfg(feature = "repositories")]
 pub(in super::super) use fetch::{download, fetch};
+#[cfg(feature = "fuzzing")]
+pub use fuzz::fuzz_registry_documents;
 pub(super) use image::read;
 pub use image::{Registries, RegistryImage};
 pub use referrers::{Attachment, Attachments, Unread};
