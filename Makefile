@@ -40,7 +40,8 @@ help-all:
 	@echo '  make monitoring      Regenerate deploy/monitoring after a change to the metrics or to tools/monitoring'
 	@echo 'Packaging (docs/install.md):'
 	@echo '  make dist            Build every file of a release from the last commit, in $(DIST) (needs root)'
-	@echo '  make release         Sign and notarize those files in the current context (SIGNING_KEY=FILE)'
+	@echo '  make dist-sign       Sign their checksums with an SSH key (SIGNING_KEY=FILE)'
+	@echo '  make dist-notarize   Notarize them in the current context, and add the receipts'
 	@echo '  make package         Build only the Debian package and the RPM, for this machine, in $(CARGO_TARGET_DIR)/package'
 	@echo '  make archive         Likewise, the tarball'
 	@echo '  make wheel           Likewise, the client-only program as a wheel and a tarball'
@@ -161,7 +162,7 @@ screenshots: build-console
 
 # Packaging
 
-.PHONY: build-pgo setup-dist dist release package archive wheel gate-packages
+.PHONY: build-pgo setup-dist dist dist-sign dist-notarize package archive wheel gate-packages
 HOST = $(shell rustc --print host-tuple)
 PGO_BINARY = $(CARGO_TARGET_DIR)/$(HOST)/release/quorate
 DIST := $(CARGO_TARGET_DIR)/dist
@@ -176,9 +177,11 @@ setup-dist:
 dist: setup-dist
 	$(MAKE) -f tools/dist.mk dist OUT=$(DIST)
 
-release:
-	@[ -f '$(SIGNING_KEY)' ] || { echo 'set SIGNING_KEY to the file of the SSH key that signs the checksums' >&2; exit 2; }
-	tools/release $(DIST) '$(SIGNING_KEY)'
+dist-sign:
+	tools/release sign $(DIST) $(or $(SIGNING_KEY),$(error set SIGNING_KEY to the file of the SSH key that signs the checksums))
+
+dist-notarize:
+	tools/release notarize $(DIST)
 
 # Parts of a release, for this machine's architecture only.
 package: PARTS := deb rpm

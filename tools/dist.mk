@@ -3,7 +3,6 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .NOTPARALLEL:
 .DELETE_ON_ERROR:
-.SECONDARY:
 
 HOST := $(shell uname -m)
 ARCHITECTURES ?= x86_64 aarch64
@@ -16,6 +15,7 @@ endif
 PORTABLE := $(CARGO_TARGET_DIR)/portable
 # Kept until the next commit is built, so that an interrupted run continues where it stopped.
 BINARIES := $(PORTABLE)/commits/$(COMMIT)
+PGO_SETTING := $(BINARIES)/pgo-$(or $(QUORATE_PGO),1)
 OUT ?= $(CARGO_TARGET_DIR)/dist
 TARGET = $*-unknown-linux-gnu
 OUTPUT = $(PORTABLE)/$(TARGET)/release
@@ -23,12 +23,13 @@ OUTPUT = $(PORTABLE)/$(TARGET)/release
 each = $(addprefix $(1)-,$(ARCHITECTURES))
 
 .PHONY: dist start page npm chart image-quorate image-quorate-operator
-ifeq ($(shell cat $(OUT)/COMMIT 2>/dev/null),$(COMMIT))
+SETTINGS := $(COMMIT) $(ARCHITECTURES) $(notdir $(PGO_SETTING))
+ifeq ($(shell cat $(OUT)/.settings 2>/dev/null),$(SETTINGS))
 dist:
 	@echo '$(OUT) has the release of this commit already. Remove it to pack the release again.'
 else
 dist: start $(foreach part,tar deb rpm client wheel python gates,$(call each,$(part))) npm chart image-quorate image-quorate-operator
-	cd $(OUT) && sha256sum -- * >$(BINARIES)/SHA256SUMS && mv $(BINARIES)/SHA256SUMS . && echo $(COMMIT) >COMMIT
+	cd $(OUT) && echo $(COMMIT) >COMMIT && sha256sum -- * >.checksums && mv .checksums SHA256SUMS && echo $(SETTINGS) >.settings
 	@echo 'The release is in $(OUT).'
 endif
 
@@ -38,17 +39,23 @@ start:
 $(BINARIES):
 	rm -rf $(@D) && mkdir -p $@
 
+# Changing the setting builds the binaries again.
+$(PGO_SETTING): | $(BINARIES)
+	rm -f $(BINARIES)/pgo-* && touch $@
+
 $(OUT):
 	mkdir -p $@
 
 # Binaries
+
+.PRECIOUS: $(addprefix $(BINARIES)/%/,quorate quorate-operator quorate-client python-library)
 
 # Before cargo, which embeds the page. Without the variable, a machine that lacks Node.js would release a program without it.
 page:
 	QUORATE_NEED_NODE=1 client/web/build
 
 # A profile has to be recorded by running the program, so only this machine's architecture gets one.
-$(BINARIES)/%/quorate: | $(BINARIES) page
+$(BINARIES)/%/quorate: $(PGO_SETTING) | page
 	tools/portable $* $(if $(filter $(HOST),$*),tools/with-pgo $(OUTPUT)/quorate) cargo build --locked --release
 	install -D $(OUTPUT)/quorate $@
 

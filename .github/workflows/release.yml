@@ -30,12 +30,12 @@ jobs:
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with: {name: dist, path: target/dist, compression-level: 0}
 
-  publish:
+  # This job runs the program that was built, so it has neither the signing key nor write access.
+  notarize:
     needs: build
     runs-on: ubuntu-24.04
-    environment: release
     permissions:
-      contents: write
+      contents: read
       # To log in to the ledger.
       id-token: write
     steps:
@@ -55,12 +55,29 @@ jobs:
           printenv POLICY >_system.policy
           quorate context add release --endpoints "$ENDPOINTS" --cacert authority.crt --policy _system.policy
           quorate login
-      - name: Sign and notarize
+      - run: make dist-notarize
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with: {name: receipts, path: target/dist/*.tlog-proof}
+
+  publish:
+    needs: notarize
+    runs-on: ubuntu-24.04
+    environment: release
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+        with: {persist-credentials: false}
+      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
+        with: {name: receipts, path: target/dist}
+      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
+        with: {name: dist, path: target/dist}
+      - name: Sign the checksums
         env:
           KEY: ${{ secrets.RELEASE_SSH_KEY }}
         run: |
           printenv KEY | install -m 0600 /dev/stdin "$RUNNER_TEMP/key"
-          make release SIGNING_KEY="$RUNNER_TEMP/key"
+          make dist-sign SIGNING_KEY="$RUNNER_TEMP/key"
       - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes 'See CHANGELOG.md.' target/dist/*
         env:
           GH_TOKEN: ${{ github.token }}

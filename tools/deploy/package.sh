@@ -192,7 +192,8 @@ other_architecture() {
   local other
   other="$([ "$(uname -m)" = x86_64 ] && echo aarch64 || echo x86_64)"
   say "other architecture: an $other node under qemu-user, beside two $(uname -m) nodes"
-  have "qemu-$other" qemu-user && have skopeo skopeo || { skip "other architecture: qemu-user or skopeo is missing"; return; }
+  have "qemu-$other" qemu-user && have skopeo skopeo && have jq jq ||
+    { skip "other architecture: qemu-user, skopeo or jq is missing"; return; }
   # The image has the C library of that architecture.
   unpack_image quorate "$other" "$work/$other/root"
   tar -C "$work/$other" --strip-components 1 -xf "$(dist_file "quorate-[0-9]*-linux-$other.tar.gz")"

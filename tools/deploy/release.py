@@ -25,14 +25,15 @@ def components(cluster: Cluster, file: Path) -> set[str]:
 
 def main(quorate: str, directory: str, work: str) -> None:
     release = Path(directory)
-    packages = sorted(file for file in release.iterdir() if file.name != "SHA256SUMS" and not file.name.endswith(".cdx.json"))
+    listed = (release / "SHA256SUMS").read_text().split()[1::2]
+    packages = [release / name for name in listed if name != "COMMIT" and not name.endswith(".cdx.json")]
     tarball, wheel, image = (min(release.glob(name)) for name in ("quorate-[0-9]*64.tar.gz", "quorate_cli-*.whl", "quorate-[0-9]*.oci.tar"))
-    packages.remove(release / "COMMIT")
     with Cluster(quorate, work) as cluster:
         cluster.start_nodes()
         key = cluster.folder / "key"
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True)
-        subprocess.run([ROOT / "tools/release", release, key], env=cluster.variables, check=True)
+        for words in (["sign", release, key], ["notarize", release]):
+            subprocess.run([ROOT / "tools/release", *words], env=cluster.variables, check=True)
         cluster.run("authenticate", f"oci://{image}", *map(str, packages))
         full, client, in_image = (components(cluster, file) for file in (tarball, wheel, image))
     assert {"librocksdb-sys", "openraft", "quorate-core"} <= full and "proptest" not in full, full
@@ -52,6 +53,8 @@ def main(quorate: str, directory: str, work: str) -> None:
 
     for file in packages:
         assert passed(file) == [True, True, True], (file, passed(file))
+    (release / "unlisted.deb").write_text("added later")
+    assert passed(release / "unlisted.deb") == [True, False, False]
     for file, expected in ((tarball, [True, False, False]), (release / "SHA256SUMS", [False, True, True])):
         original = file.read_bytes()
         file.write_bytes(original + b"\n")
