@@ -168,7 +168,9 @@ impl Manifest {
 
     #[must_use]
     pub fn ledger(&self, name: &LedgerName) -> Option<&ArchivedLedger> {
-        self.ledgers.iter().find(|ledger| ledger.name == *name)
+        let wanted = (!name.is_registry(), name);
+        let found = self.ledgers.binary_search_by_key(&wanted, |one| (!one.name.is_registry(), &one.name));
+        self.ledgers.get(found.ok()?)
     }
 }
 

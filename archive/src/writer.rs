@@ -5,7 +5,13 @@
 //! the old one. Segments with values that were erased since are [replaced](crate::erasure) after it, and so are
 //! segments that were [merged](crate::merge).
 
-use std::{collections::BTreeMap, fmt, mem, ops::Range, path::Path, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt, mem,
+    ops::Range,
+    path::Path,
+    sync::Arc,
+};
 
 use quorate_core::{
     hash::leaf_hash,
@@ -192,7 +198,8 @@ impl Writer {
     pub fn commit(&mut self, policy: &Policy) -> Result<Published, ArchiveError> {
         let before = self.before.iter().flat_map(|manifest| &manifest.ledgers);
         let mut kept = before.map(|old| &old.name).filter(|name| !self.dropped.contains(name));
-        let lost = kept.find(|name| !self.ledgers.iter().any(|new| new.name == **name));
+        let written: BTreeSet<_> = self.ledgers.iter().map(|new| &new.name).collect();
+        let lost = kept.find(|name| !written.contains(name));
         if let Some(lost) = lost {
             let problem = "the archive has it, and the cluster does not show it any more".to_owned();
             let (path, ledger) = (self.storage.path(MANIFEST), lost.clone());

@@ -23,7 +23,7 @@ import {
 import { count, later, list } from './parts.js'
 
 /** One more than a policy may have, so that the verifier says that it is too long. */
-const POLICY_BYTES = (1 << 20) + 1
+const POLICY_BYTES = (32 << 20) + 1
 
 /** For the top of every view. */
 export function source({ config, hasOwnPolicy }: App): string {

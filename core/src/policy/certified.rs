@@ -101,9 +101,12 @@ impl Policy {
     pub fn certify(&self, note: SignedNote) -> Result<CertifiedCheckpoint, PolicyError> {
         let origin = note.checkpoint().origin.clone();
         self.check_origin(&origin)?;
-        let opened = note.open(&self.keys)?;
-        let is_log = |key: &VerifierKey| self.logs.iter().any(|log| log.key == *key);
-        if !opened.signers().iter().any(|signer| is_log(signer.key()) && signer.key().name() == origin) {
+        // A backup has a note and a log for each ledger, so searching all keys for each note would take quadratic time.
+        let positions = note.signatures().iter().flat_map(|line| self.positions_of(line.name()));
+        let named: Vec<_> = positions.filter_map(|position| self.keys.get(position)).cloned().collect();
+        let opened = note.open(&named)?;
+        let is_log = |key: &VerifierKey| self.logs_named(&origin).any(|log| log.key == *key);
+        if !opened.signers().iter().any(|signer| is_log(signer.key())) {
             return Err(PolicyError::NotSignedByLog { origin });
         }
         self.require_quorum(opened)

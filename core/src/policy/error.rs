@@ -1,6 +1,6 @@
 //! Why a policy file is refused, and why a note is.
 
-use super::rules::{Label, MAX_POLICY_BYTES};
+use super::rules::{Label, MAX_POLICY_BYTES, MAX_RULE_BYTES};
 use crate::key::KeyError;
 use crate::note::NoteError;
 
@@ -19,7 +19,9 @@ pub struct PolicyFileError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PolicyProblem {
     /// The file is larger than any policy.
-    #[error("the file has {got} bytes, at most {MAX_POLICY_BYTES} are read")]
+    #[error(
+        "the file has {got} bytes, at most {MAX_POLICY_BYTES} are read, and at most {MAX_RULE_BYTES} outside `log` lines"
+    )]
     TooLong {
         /// Its length in bytes.
         got: usize,

@@ -6,9 +6,11 @@ use std::str::FromStr;
 
 use super::administrators::{ADMINISTRATOR, parse_key_id};
 use super::error::{PolicyFileError, PolicyProblem};
-use super::rules::{Group, Label, Log, MAX_POLICY_BYTES, Member, OtherSigner, Policy, Quorum, Witness};
+use super::rules::{
+    Group, Label, Log, MAX_POLICY_BYTES, MAX_RULE_BYTES, Member, OtherSigner, Policy, Quorum, Witness,
+};
 use crate::hash::Hash;
-use crate::key::{KeyError, OtherKey, SignatureType, VerifierKey};
+use crate::key::{KeyError, KeyId, OtherKey, SignatureType, VerifierKey};
 use crate::name::split_node;
 use crate::text::{self, parse_decimal};
 
@@ -27,12 +29,19 @@ impl Policy {
     pub fn parse(file: impl AsRef<[u8]>) -> Result<Self, PolicyFileError> {
         let file = file.as_ref();
         let at = |line| move |problem| PolicyFileError { line, problem };
+        let too_long = || at(1)(PolicyProblem::TooLong { got: file.len() });
         if file.len() > MAX_POLICY_BYTES {
-            return Err(at(1)(PolicyProblem::TooLong { got: file.len() }));
+            return Err(too_long());
+        }
+        let restored = text::restore(file);
+        let lines = restored.split_inclusive(|byte| *byte == b'\n');
+        let rules = lines.clone().filter(|octets| !octets.starts_with(b"log "));
+        if file.len() > MAX_RULE_BYTES && rules.map(<[u8]>::len).sum::<usize>() > MAX_RULE_BYTES {
+            return Err(too_long());
         }
         let mut draft = Draft::default();
         let mut next = 1_usize;
-        for octets in text::restore(file).split_inclusive(|byte| *byte == b'\n') {
+        for octets in lines {
             draft.line(next, octets.trim_ascii_end()).map_err(at(next))?;
             next = next.saturating_add(1);
         }
@@ -107,6 +116,25 @@ impl Policy {
     }
 }
 
+/// The keys that have been read, each with its line and name.
+#[derive(Default)]
+struct DistinctKeys {
+    by_public_key: BTreeMap<Vec<u8>, (usize, String)>,
+    /// Two keys with the same name and id may differ, but no signature line could say which of them made it.
+    by_id: BTreeMap<(KeyId, String), usize>,
+}
+
+impl DistinctKeys {
+    fn add(&mut self, line: usize, name: &str, id: KeyId, public_key: &[u8]) -> Result<(), PolicyProblem> {
+        let same_key = self.by_public_key.insert(public_key.to_vec(), (line, name.to_owned()));
+        let same_id = self.by_id.insert((id, name.to_owned()), line).map(|line| (line, name.to_owned()));
+        match same_key.into_iter().chain(same_id).min() {
+            Some((line, other)) => Err(PolicyProblem::DuplicateKey { name: name.to_owned(), other, line }),
+            None => Ok(()),
+        }
+    }
+}
+
 /// What has been read so far.
 #[derive(Default)]
 struct Draft {
@@ -116,10 +144,10 @@ struct Draft {
     other_witnesses: Vec<OtherSigner>,
     groups: Vec<Group>,
     administrators: BTreeSet<Hash>,
-    /// All Ed25519 keys, and the lines they are on.
-    keys: Vec<(VerifierKey, usize)>,
-    /// The same for keys of other signature types.
-    other_keys: Vec<(OtherKey, usize)>,
+    /// All Ed25519 keys.
+    keys: DistinctKeys,
+    /// The keys of other signature types.
+    other_keys: DistinctKeys,
     /// Witnesses and groups by name.
     names: BTreeMap<Label, Member>,
     /// The group that each member belongs to.
@@ -228,8 +256,12 @@ impl Draft {
         let (rule, _) = self.quorum.ok_or(PolicyProblem::NoQuorum)?;
         let log_keys = self.logs.iter().map(|log| log.key.clone());
         let witness_keys = self.witnesses.iter().map(|witness| witness.key.clone());
+        let keys: Vec<_> = log_keys.chain(witness_keys).collect();
+        let mut by_name: Vec<_> = (0..keys.len()).collect();
+        by_name.sort_by_key(|position| keys.get(*position).map(VerifierKey::name));
         Ok(Policy {
-            keys: log_keys.chain(witness_keys).collect(),
+            keys,
+            by_name,
             logs: self.logs,
             witnesses: self.witnesses,
             other_logs: self.other_logs,
@@ -247,18 +279,7 @@ impl Draft {
             // Not UTF-8, so not a key name either.
             std::borrow::Cow::Owned(text) => return Err(KeyError::Form { text }.into()),
         };
-        // Two keys with the same name and id may differ, but no signature line could say which of them made it.
-        let clashes = |other: &VerifierKey| {
-            other.same_key(&key) || (other.id() == key.id() && other.name() == key.name())
-        };
-        if let Some((other, line)) = self.keys.iter().find(|(other, _)| clashes(other)) {
-            return Err(PolicyProblem::DuplicateKey {
-                name: key.name().to_owned(),
-                other: other.name().to_owned(),
-                line: *line,
-            });
-        }
-        self.keys.push((key.clone(), line));
+        self.keys.add(line, key.name(), key.id(), key.public_key())?;
         Ok(key)
     }
 
@@ -272,17 +293,7 @@ impl Draft {
             return Ok(None);
         };
         let key = OtherKey::parse(text)?;
-        let clashes = |other: &OtherKey| {
-            other.public_key() == key.public_key() || (other.id() == key.id() && other.name() == key.name())
-        };
-        if let Some((other, line)) = self.other_keys.iter().find(|(other, _)| clashes(other)) {
-            return Err(PolicyProblem::DuplicateKey {
-                name: key.name().to_owned(),
-                other: other.name().to_owned(),
-                line: *line,
-            });
-        }
-        self.other_keys.push((key.clone(), line));
+        self.other_keys.add(line, key.name(), key.id(), key.public_key())?;
         Ok(Some(key))
     }
 

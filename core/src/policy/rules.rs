@@ -6,8 +6,11 @@ use std::fmt;
 use crate::hash::{Hash, sha256};
 use crate::key::{OtherKey, VerifierKey};
 
-/// Longest policy file that is read, in bytes.
-pub const MAX_POLICY_BYTES: usize = 1 << 20;
+/// Longest policy file that is read, in bytes. The policy of a backup lists up to 100,000 logs.
+pub const MAX_POLICY_BYTES: usize = 32 << 20;
+
+/// How many of those bytes may be outside `log` lines. The cost of evaluating nested groups is quadratic in their number.
+pub(super) const MAX_RULE_BYTES: usize = 1 << 20;
 
 /// A name or URL of a policy file: octets without space, tab and newline. Printing replaces what is not UTF-8;
 /// [`Policy::to_bytes`] does not.
@@ -192,6 +195,8 @@ pub struct Policy {
     pub(super) administrators: BTreeSet<Hash>,
     /// The keys of all logs and witnesses, in this order: what a note is opened with.
     pub(super) keys: Vec<VerifierKey>,
+    /// The positions in `keys`, sorted by the name of the key and then by position.
+    pub(super) by_name: Vec<usize>,
 }
 
 impl Policy {
@@ -204,7 +209,18 @@ impl Policy {
     /// The log with this origin; the first one if there are several keys for it.
     #[must_use]
     pub fn log(&self, origin: &str) -> Option<&Log> {
-        self.logs.iter().find(|log| log.key.name() == origin)
+        self.logs_named(origin).next()
+    }
+
+    pub(super) fn logs_named(&self, origin: &str) -> impl Iterator<Item = &Log> {
+        self.positions_of(origin).filter_map(|position| self.logs.get(position))
+    }
+
+    /// The positions in `keys` of the keys with this name, in ascending order.
+    pub(super) fn positions_of(&self, name: &str) -> impl Iterator<Item = usize> {
+        let name_at = move |position: &usize| self.keys.get(*position).map(VerifierKey::name);
+        let first = self.by_name.partition_point(|position| name_at(position) < Some(name));
+        self.by_name.iter().skip(first).copied().take_while(move |position| name_at(position) == Some(name))
     }
 
     /// All witnesses of the file with Ed25519 keys, whether or not the quorum counts them. The rest are

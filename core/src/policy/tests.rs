@@ -408,3 +408,19 @@ fn one_liar_needs_a_deceived_node_and_forks_only_two_of_three() {
         assert_eq!(forks, can_fork, "{threshold} of {nodes}");
     }
 }
+
+#[test]
+fn only_log_lines_can_exceed_a_mebibyte() {
+    let origin = |number: u32| Origin::parse(&format!("{}/4420823c/l{number}", "c".repeat(180))).unwrap();
+    let logs: Vec<_> = (0..4_300).map(|number| LogKey::derive(&[7; 32], &origin(number))).collect();
+    let lines: String = logs.iter().map(|log| format!("log {}\n", log.verifier())).collect();
+    assert!(lines.len() > 1 << 20);
+    let policy = Policy::parse(lines + &nested()).unwrap();
+    for key in logs.iter().map(LogKey::verifier) {
+        assert_eq!(policy.log(key.name()).map(Log::key), Some(key));
+    }
+    assert_eq!(policy.log(vkey(1).name()), None);
+    policy.certify(note(&[(1, 10), (2, 10), (4, 10)])).unwrap();
+    let comment = format!("#{}\n", "x".repeat(1 << 20));
+    assert!(matches!(problem(comment + &nested()), (1, PolicyProblem::TooLong { .. })));
+}

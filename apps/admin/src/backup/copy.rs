@@ -1,5 +1,6 @@
 //! Copies the verified entries of one ledger into an archive.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
@@ -154,8 +155,9 @@ impl Copying<'_> {
 /// One policy for all ledgers that were copied.
 pub(super) fn joined_policy(system: &LedgerCopy, others: &[LedgerCopy]) -> Result<Policy, BackupError> {
     let mut logs: Vec<&VerifierKey> = Vec::new();
+    let mut seen = BTreeSet::new();
     for log in std::iter::once(system).chain(others).flat_map(|copy| copy.policy.logs()) {
-        if !logs.contains(&log.key()) {
+        if seen.insert((log.key().name(), log.key().public_key())) {
             logs.push(log.key());
         }
     }
