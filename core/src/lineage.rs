@@ -6,6 +6,8 @@
 
 use prost::{Message, bytes::Bytes};
 
+use crate::{name::LedgerName, position::TreeSize};
+
 /// The prefix of the keys of all [`Lineage`] documents; the number follows.
 pub const LINEAGE_PREFIX: &[u8] = b"lineage/";
 
@@ -45,7 +47,7 @@ pub struct LineageLedger {
     #[prost(bytes = "bytes", tag = "3")]
     pub root: Bytes,
     /// The newest checkpoint that the cluster before cosigned, as a signed note, at that size or a smaller one; empty
-    /// where none is known.
+    /// where none is known, or if the record would be too long with all notes.
     #[prost(string, tag = "4")]
     pub note: String,
 }
@@ -55,5 +57,12 @@ impl Lineage {
     #[must_use]
     pub fn key(&self) -> Vec<u8> {
         [LINEAGE_PREFIX, self.number.to_string().as_bytes()].concat()
+    }
+
+    /// The size at which `_system` is continued; zero if it is not listed.
+    #[must_use]
+    pub fn system_size(&self) -> TreeSize {
+        let system = self.ledgers.iter().find(|ledger| ledger.name == LedgerName::SYSTEM);
+        TreeSize::new(system.map_or(0, |system| system.size))
     }
 }

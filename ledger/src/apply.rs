@@ -32,6 +32,7 @@ use crate::{
     open_ledger::{Earlier, OpenLedger},
     outcome::{BlockOutcome, Committed, NewCheckpoint, Rejection, RequestOutcome},
     registry::{CosignerSet, Registry},
+    renewal,
     seals::SealCheck,
     state_tree::{StateTree, StateTrees},
     system::{self, NamedLedgers, NotCommitted, SystemChange, SystemRules},
@@ -208,11 +209,15 @@ where
         let seals = SealCheck::new(self.access(), ledger.name(), request, &facts, signed);
         let sealed = ledger.sealed(self.state_trees, seals.keys())?;
         let named = if id == LedgerId::SYSTEM { self.named(request)? } else { BTreeMap::new() };
+        let renewed = match renewal::required_by(&self.after, request) {
+            Some((keys, inherited)) => ledger.count_written_since(self.state_trees, &keys, inherited)?,
+            None => 0,
+        };
         let judged =
             judge::judge(request, &facts, &rules).map_err(NotCommitted::from).and_then(|operations| {
                 seals.check(&sealed).map_err(Rejection::from)?;
                 let changes = match id {
-                    LedgerId::SYSTEM => self.system_changes(request, &facts, ledger, &named)?,
+                    LedgerId::SYSTEM => self.system_changes(request, &facts, ledger, &named, renewed)?,
                     _ => Vec::new(),
                 };
                 self.check_room(id, &changes)?;
@@ -270,16 +275,19 @@ where
         facts: &Facts,
         system: &OpenLedger<'a, V>,
         named: &NamedLedgers,
+        renewed: usize,
     ) -> Result<Vec<SystemChange>, NotCommitted> {
         let view = self.after.system_view(self.origin());
-        let is_signed =
-            hardening::authorise_records(&view, request, facts, system.next_index(), system.time())
+        // No administrator key is valid yet, and ledger records never need a signature.
+        let is_signed = !renewal::is_renewal(&self.after, request)
+            && hardening::authorise_records(&view, request, facts, system.next_index(), system.time())
                 .map_err(Rejection::from)?;
         let rules = SystemRules {
             cluster: &self.after,
             epoch: self.before.epoch,
             time: system.time(),
             ledgers: named,
+            renewed,
             features: self.view.features(),
         };
         // A later release records its feature before it writes anything unknown. Without an administrator's signature on that

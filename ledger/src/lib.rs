@@ -29,6 +29,7 @@ mod open_ledger;
 pub mod outcome;
 pub mod registry;
 mod removal;
+pub mod renewal;
 pub mod replay;
 mod seals;
 pub mod signatures;

@@ -9,7 +9,7 @@ use quorate_core::{
     entry::{CommitLeaf, MAX_KEY_LEN, OpKind, Operation},
     hash::Hash,
     name::LedgerName,
-    position::{Epoch, LogIndex, Micros, Revision},
+    position::{Epoch, LogIndex, Micros, Revision, TreeSize},
     seal::{SEAL_PREFIX, seal_key},
 };
 
@@ -189,6 +189,22 @@ where
             }
         })?;
         Ok(sealed)
+    }
+
+    /// How many of these keys an earlier block has written since the ledger had this size.
+    pub(crate) fn count_written_since(
+        &self,
+        state_trees: &StateTrees,
+        keys: &BTreeSet<Vec<u8>>,
+        size: TreeSize,
+    ) -> Result<usize, ApplyError<<V as View>::Error>> {
+        let keys: Vec<&[u8]> = keys.iter().map(Vec::as_slice).collect();
+        let state_tree = state_trees.get(self.before.id).expect("the tree of an open ledger was there");
+        let mut count = 0;
+        state_tree.lookup_all(&self.leaves, &keys, |_, found| {
+            count += usize::from(found.is_some_and(|(index, _)| !size.contains(index)));
+        })?;
+        Ok(count)
     }
 
     fn newest(

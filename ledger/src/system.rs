@@ -10,7 +10,7 @@
 //! | `nodes/<id>` | [`NodeRecord`] | who was ever a node of the cluster, and its present state |
 //! | `invitations/<id>` | [`InvitationRecord`] | the id is taken; who has the secret may register under it |
 //! | `settings` | [`SettingsRecord`] | the settings by which the blocks that follow are judged |
-//! | `ledgers/<name>` | [`LedgerRecord`] | the ledger is born in this block; written once and never again |
+//! | `ledgers/<name>` | [`LedgerRecord`] | the ledger is born in this block; written once, and again only after a restore |
 //! | `frozen/<name>` | [`FreezeRecord`] | whether the ledger takes transactions, from the next block on |
 //! | `dropped/<name>` | [`DropRecord`] | nodes keep only the last checkpoint of the frozen ledger; written once and never again |
 //! | `access` | [`AccessRecord`] | whether the cluster asks who is calling, from the next block on |
@@ -50,7 +50,7 @@ use quorate_core::{
     hash::Hash,
     login::LoginError,
     name::{ClusterId, LedgerName},
-    position::{Epoch, Micros},
+    position::{Epoch, LogIndex, Micros},
     restore::{RESTORE_KEY, RestoreRecord},
 };
 
@@ -64,6 +64,7 @@ use crate::{
     judge::{Facts, WriteFacts, malformed},
     outcome::Rejection,
     registry::{INVITATION_PREFIX, InvitationRecord, NODE_PREFIX, NodeRecord, Registry, draft::Draft, id_of},
+    renewal::is_renewal,
     view::{ClusterState, LedgerHead, Settings},
 };
 
@@ -131,6 +132,8 @@ pub(crate) struct SystemRules<'a> {
     /// The time of the block's leaves.
     pub(crate) time: Micros,
     pub(crate) ledgers: &'a NamedLedgers,
+    /// For a first transaction without ledger records: how many of them earlier blocks have [renewed](crate::renewal).
+    pub(crate) renewed: usize,
     /// The features that this version knows.
     pub(crate) features: Features,
 }
@@ -154,13 +157,18 @@ struct DocumentWrite<'a> {
     position: usize,
     key: &'a [u8],
     put: Option<&'a Put>,
-    /// Whether there is a document under this key already.
-    exists: bool,
+    /// The log index of the document that is under this key already.
+    previous: Option<LogIndex>,
 }
 
 impl<'a> DocumentWrite<'a> {
     fn of((position, (write, facts)): (usize, (&'a Write, &WriteFacts))) -> Self {
-        Self { position, key: &write.key, put: write.put.as_ref(), exists: facts.newest.is_some() }
+        let previous = facts.newest.map(|newest| newest.index);
+        Self { position, key: &write.key, put: write.put.as_ref(), previous }
+    }
+
+    fn exists(&self) -> bool {
+        self.previous.is_some()
     }
 
     /// The rejection for what is wrong with a field of it.
@@ -214,6 +222,7 @@ pub(crate) fn judge(
     let writes = request.writes.iter().zip(&facts.writes).enumerate().map(DocumentWrite::of);
     let mut changes = Vec::new();
     match &rules.cluster.continues {
+        Some(lineage) if is_renewal(rules.cluster, request) => check_renewal(writes, rules.cluster, lineage)?,
         Some(lineage) => changes = continuation(&writes.collect::<Vec<_>>(), rules, lineage, &mut draft)?,
         None => {
             for write in writes {
@@ -268,7 +277,7 @@ fn change_of(
             .map(|()| None),
         key if key.starts_with(LEDGER_PREFIX) => {
             let name = write.name(LEDGER_PREFIX)?;
-            if write.exists || name == LedgerName::system() {
+            if write.exists() || name == LedgerName::system() {
                 let problem = format!("ledger {name} exists already; a name is never used twice");
                 return Err(write.wrong("key", problem));
             }
@@ -346,7 +355,7 @@ fn login(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemCha
         Err(LoginError::TokenLifetime) if may_be_long_lived && token.expires_at() > rules.time => {}
         validated => validated.map_err(|problem| write.invalid(problem))?,
     }
-    if write.exists && record.is_announcement() {
+    if write.exists() && record.is_announcement() {
         return Err(write.wrong("key", "this token was announced already: the first key counts"));
     }
     Ok(SystemChange::Login(token, record))
@@ -399,7 +408,7 @@ fn freeze(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemCh
 fn drop_ledger(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemChange, NotCommitted> {
     let name = write.name(DROPPED_PREFIX)?;
     let dropped = write.document::<DropRecord>()?.validate().map_err(|error| write.invalid(error))?;
-    if write.exists {
+    if write.exists() {
         return Err(write.wrong("key", format!("ledger {name} was dropped already")));
     }
     // It was frozen before this block, so that the block cannot have changed it, and no earlier request has thawed it.
@@ -419,9 +428,9 @@ fn drop_ledger(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<Sys
 /// Judges the first transaction of a cluster that continues another.
 ///
 /// A restored or recovered cluster has an id, an origin and keys of its own, and the leaves of the previous cluster. The state
-/// that its nodes start with carries the document that says so ([`ClusterState::continues`], here `lineage`). Until that
-/// document is written, nothing else is: the first transaction writes it, the cosigner set under the new origin, and the
-/// records of all ledgers anew. This is the one exception to "written once" for those records.
+/// that its nodes start with carries the document that says so ([`ClusterState::continues`], here `lineage`). The first
+/// transaction writes it, the cosigner set under the new origin, and the records of all ledgers again, unless
+/// [renewals](crate::renewal) have done that. Nothing else can be written before it.
 fn continuation(
     writes: &[DocumentWrite<'_>],
     rules: &SystemRules<'_>,
@@ -429,9 +438,7 @@ fn continuation(
     draft: &mut Draft,
 ) -> Result<Vec<SystemChange>, NotCommitted> {
     let cluster = rules.cluster;
-    let key = Lineage::decode(lineage.clone())
-        .map_err(|error| malformed("writes".to_owned(), format!("the state's lineage: {error}")))?
-        .key();
+    let key = decode_lineage(lineage)?.key();
     if !writes.iter().any(|write| write.key == key) {
         return Err(Rejection::NotContinued.into());
     }
@@ -460,11 +467,32 @@ fn continuation(
     }
     // All but `_system` itself. A key occurs at most once in a request.
     let expected = cluster.next_ledger.0.saturating_sub(1);
-    if !cosigners || ledgers != expected {
+    let are_renewed = ledgers == 0 && u32::try_from(rules.renewed) == Ok(expected);
+    if !cosigners || (ledgers != expected && !are_renewed) {
         let problem = format!("it writes the cosigners and the records of all {expected} ledgers");
         return Err(malformed("writes".to_owned(), problem).into());
     }
     Ok(changes)
+}
+
+fn decode_lineage(lineage: &Bytes) -> Result<Lineage, Rejection> {
+    Lineage::decode(lineage.clone())
+        .map_err(|error| malformed("writes".to_owned(), format!("the state's lineage: {error}")))
+}
+
+fn check_renewal<'a>(
+    writes: impl Iterator<Item = DocumentWrite<'a>>,
+    cluster: &ClusterState,
+    lineage: &Bytes,
+) -> Result<(), NotCommitted> {
+    let inherited = decode_lineage(lineage)?.system_size();
+    for write in writes {
+        if !write.previous.is_some_and(|index| inherited.contains(index)) {
+            return Err(write.wrong("key", "a renewal replaces only inherited records"));
+        }
+        check_continued_ledger(&write, cluster)?;
+    }
+    Ok(())
 }
 
 /// The record of a ledger that the history has, under the new origin.
@@ -472,7 +500,7 @@ fn check_continued_ledger(write: &DocumentWrite<'_>, cluster: &ClusterState) -> 
     let key = || write.wrong("key", "the record of a ledger that the history has");
     let name = write.key.strip_prefix(LEDGER_PREFIX).and_then(|name| str::from_utf8(name).ok());
     let name = LedgerName::new(name.ok_or_else(key)?).map_err(|_| key())?;
-    let (Some(put), Some(origin), true) = (write.put, &cluster.origin, write.exists) else {
+    let (Some(put), Some(origin), true) = (write.put, &cluster.origin, write.exists()) else {
         return Err(key());
     };
     if put.expires_at != 0 {

@@ -68,6 +68,7 @@ mod import;
 mod incidents;
 mod leadership;
 mod life;
+mod many_ledgers;
 mod membership;
 mod membership_steps;
 mod notarizing;

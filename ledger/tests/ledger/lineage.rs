@@ -2,6 +2,7 @@
 
 use prost::{Message, bytes::Bytes};
 use quorate_core::{
+    access::CLUSTER,
     name::{ClusterId, ClusterOrigin, LedgerName},
     position::{Epoch, Micros},
     restore::{RESTORE_KEY, RestoreRecord},
@@ -10,13 +11,14 @@ use quorate_ledger::{
     block::{Request, Write},
     outcome::{Rejection, RequestOutcome},
     registry::{NodeRecord, Registry},
-    system::{COSIGNERS_KEY, CosignerSet, Lineage, ledger_key},
+    system::{COSIGNERS_KEY, CosignerSet, Lineage, LineageLedger, ledger_key},
+    view::ClusterState,
 };
 
 use super::support::{
     nodes::{put_node, record_in, record_of},
     replica::{Replica, START, block, record},
-    requests::{put, request},
+    requests::{delete, put, put_until, request},
 };
 
 const NAMES: [&str; 2] = ["a", "b"];
@@ -181,4 +183,109 @@ fn a_restore_begins_as_pending_and_is_accepted_once() {
     assert!(is_committed(&mut replica, "acceptance", write(&accepted)));
     assert!(!is_committed(&mut replica, "again", write(&accepted)));
     assert!(!is_committed(&mut replica, "pending again", write(&pending)));
+}
+
+/// The same as [`continuing`] with a lineage that lists these ledgers after `_system`, and a first transaction without their records.
+fn renewing(listed: &[&str]) -> (Replica, Request) {
+    let mut replica = continuing();
+    let ledger = |name: &&str| LineageLedger {
+        name: (*name).to_owned(),
+        size: replica.head(name).frontier.size().get(),
+        ..LineageLedger::default()
+    };
+    let lineage = Lineage { ledgers: ["_system"].iter().chain(listed).map(ledger).collect(), ..lineage() };
+    replica.store.cluster.continues = Some(lineage.encode_to_vec().into());
+    let mut writes = writes();
+    writes[0] = put(&lineage.key(), &lineage.encode_to_vec());
+    writes.retain(|write| !write.key.starts_with(b"ledgers/"));
+    (replica, ask(writes))
+}
+
+fn record_under(origin: &ClusterOrigin, name: &str) -> Write {
+    let name = LedgerName::new(name).unwrap();
+    put(&ledger_key(&name), &record(origin, &name).encode_to_vec())
+}
+
+fn renewal(key: &str, names: &[&str]) -> Request {
+    let writes = names.iter().map(|name| record_under(&new_origin(), name)).collect();
+    Request { author: CLUSTER.to_owned(), idempotency_key: format!("renewal/{key}").into(), ..ask(writes) }
+}
+
+fn commits(replica: &mut Replica, request: Request) -> bool {
+    matches!(replica.ask(START, request), RequestOutcome::Committed(_))
+}
+
+#[test]
+fn a_first_transaction_without_ledger_records_needs_all_of_them_renewed() {
+    let (mut replica, first) = renewing(&NAMES);
+    assert!(!commits(&mut replica, first.clone()));
+    let before = replica.store.cluster.clone();
+    assert!(commits(&mut replica, renewal("1", &["b"])));
+    let after = replica.store.cluster.clone();
+    assert_eq!(ClusterState { last_block: before.last_block, ..after }, before);
+    assert_eq!(replica.ask(START, to_a("new")), RequestOutcome::Rejected(Rejection::NotContinued));
+    assert!(!commits(&mut replica, first.clone()));
+    let mut with_the_rest = first.clone();
+    with_the_rest.writes.push(record_under(&new_origin(), "a"));
+    assert!(!commits(&mut replica, with_the_rest.clone()));
+
+    // Only renewals in earlier blocks count.
+    let outcomes = replica.apply(&block(START, [renewal("2", &["a"]), first.clone()])).outcome.requests;
+    assert!(
+        matches!(outcomes[..], [RequestOutcome::Committed(_), RequestOutcome::Rejected(_)]),
+        "{outcomes:?}"
+    );
+    replica.restart();
+    assert!(!commits(&mut replica, with_the_rest));
+    assert!(commits(&mut replica, first));
+    assert_eq!(replica.store.cluster.continues, None);
+    assert!(commits(&mut replica, to_a("new")));
+}
+
+#[test]
+fn a_ledger_that_the_lineage_lists_twice_counts_once() {
+    let (mut replica, first) = renewing(&["a", "a"]);
+    assert!(commits(&mut replica, renewal("1", &["a"])));
+    assert!(!commits(&mut replica, first));
+}
+
+#[test]
+fn a_record_is_renewed_once() {
+    let (mut replica, first) = renewing(&NAMES);
+    let outcomes =
+        replica.apply(&block(START, [renewal("1", &["a"]), renewal("2", &["a"])])).outcome.requests;
+    assert!(
+        matches!(outcomes[..], [RequestOutcome::Committed(_), RequestOutcome::Rejected(_)]),
+        "{outcomes:?}"
+    );
+    assert!(!commits(&mut replica, renewal("3", &["b", "a"])));
+    assert!(commits(&mut replica, renewal("4", &["b"])));
+    assert!(commits(&mut replica, first));
+    assert!(!commits(&mut replica, renewal("5", &["a"])));
+}
+
+#[test]
+fn a_renewal_only_replaces_ledger_records_with_those_of_the_new_origin() {
+    let lies: [fn(&mut Request); 9] = [
+        |request| request.author = "operator".to_owned(),
+        |request| request.idempotency_key = "lineage/1".into(),
+        |request| request.writes[0] = record_under(&new_origin(), "new"),
+        |request| request.writes[0] = record_under(&super::support::replica::origin(), "a"),
+        |request| request.writes[0].key = "ledgers/b".into(),
+        |request| request.writes[0] = delete(b"ledgers/a"),
+        |request| request.writes[0].put.as_mut().unwrap().attributes = "other".into(),
+        |request| {
+            let value = request.writes[0].put.take().unwrap().value;
+            request.writes[0] = put_until(b"ledgers/a", &value, START + 1);
+        },
+        |request| request.writes.push(put(b"access", b"")),
+    ];
+    let (mut replica, _) = renewing(&NAMES);
+    for (number, lie) in lies.into_iter().enumerate() {
+        let mut request = renewal("1", &["a"]);
+        lie(&mut request);
+        let outcome = replica.ask(START, request);
+        assert!(matches!(outcome, RequestOutcome::Rejected(_)), "lie {number}: {outcome:?}");
+    }
+    assert!(commits(&mut replica, renewal("1", &["a"])));
 }

@@ -2,7 +2,8 @@
 //!
 //! The transition function knows neither the cluster file, the log secret nor Raft's configuration. A follower therefore refuses:
 //!
-//! * a first block or first transaction that differs from its cluster file, and any other system record before it;
+//! * a first block or first transaction that differs from its cluster file, and any other system record before it, except for
+//!   [renewals](renewal) that the cluster needs;
 //! * a block whose proposer is not a member, because evidence against such a key would convict no member;
 //! * a ledger with a log key that is not derived from the log secret;
 //! * a Raft configuration that [does not follow from the node records](super::voters), and the removal of a node that still votes.
@@ -27,6 +28,7 @@ use quorate_core::{
 use quorate_ledger::{
     block::{Block, Genesis, Request},
     registry::{NODE_PREFIX, NodeRecord, NodeState},
+    renewal,
     system::LedgerRecord,
 };
 use tower::BoxError;
@@ -112,7 +114,11 @@ impl EntryAuthority {
             self.has_seen_hardening.store(true, Ordering::Relaxed);
         }
         let view = self.state.view();
-        let checked = self.check_contents(&view, carried, block);
+        let checked = match self.check_contents(&view, carried, block) {
+            // The leader is not at fault if this node cannot read its own state.
+            Err(BlockViolation::Records(FirstTransactionError::Store(fault))) => return Err(fault.into()),
+            checked => checked,
+        };
         let nodes = records::<NodeRecord>(block, NODE_PREFIX);
         let mut removed = nodes.filter(|node| node.standing() == NodeState::Removed).peekable();
         if (checked.is_ok() && removed.peek().is_none()) || !self.applies_to(id, &view)? {
@@ -267,6 +273,12 @@ impl EntryAuthority {
 
     /// Requests to other ledgers need no check, because they are rejected until this transaction is applied.
     fn check_first_transaction(&self, view: &ReadView, request: &Request) -> Result<(), BlockViolation> {
+        // The caller checks the log keys of a renewal, and the transition function everything else.
+        if renewal::is_renewal(view.cluster(), request)
+            && first_transaction::needs_renewals(&self.cluster, view)?
+        {
+            return Ok(());
+        }
         let records = first_transaction::records(&self.cluster, view, |name| self.log_vkey(name))?;
         let expected = records.iter().map(|(key, value)| Some((key.as_slice(), value.as_slice())));
         let found = request.writes.iter().map(|write| {

@@ -1,11 +1,14 @@
 //! The system records that the first transaction of a new, restored or recovered cluster writes.
 //!
 //! They follow from the cluster file and the history, so the followers of a hardened cluster can compare the leader's with their own.
+//! Ledger records that do not fit into it are written before it, by [renewals](quorate_ledger::renewal).
 
 use bytes::Bytes;
 use prost::Message as _;
 use quorate_core::{
-    access::{Grant, Role},
+    access::{Grant, LEDGER_PREFIX, Role},
+    answer::KeyRange,
+    entry::MAX_OPS,
     hardening::HARDENING_KEY,
     name::{LedgerName, NameError},
     position::NodeId,
@@ -15,10 +18,17 @@ use quorate_ledger::{
     block::Request,
     features,
     registry::{COSIGNERS_KEY, CosignerSet, node_key},
-    system,
+    renewal, system,
 };
 
-use crate::{config::cluster::Cluster, context::NodeContext, store::state::ReadView};
+use crate::{
+    config::cluster::Cluster,
+    context::NodeContext,
+    store::{
+        faults::StoreFault,
+        state::{Direction, LedgerView, ReadView},
+    },
+};
 
 /// The ledger with which every cluster starts.
 pub(crate) const DEFAULT_LEDGER: &str = "default";
@@ -38,6 +48,8 @@ pub(crate) enum FirstTransactionError {
     Name(#[from] NameError),
     #[error("there is no epoch after the last one")]
     EpochOverflow,
+    #[error(transparent)]
+    Store(#[from] StoreFault),
 }
 
 /// The records to write in the state `view`. If it continues a history, the first one is the lineage.
@@ -46,15 +58,67 @@ pub(crate) fn records(
     view: &ReadView,
     log_vkey: impl Fn(&LedgerName) -> String,
 ) -> Result<Vec<Record>, FirstTransactionError> {
-    let ledger = |name: &LedgerName| {
-        let origin = cluster.origin.ledger(name).to_string();
-        let record = system::LedgerRecord { name: name.to_string(), origin, log_vkey: log_vkey(name) };
-        (system::ledger_key(name), record.encode_to_vec())
-    };
+    let ledger = |name: &LedgerName| ledger_record(cluster, name, log_vkey(name));
     let mut records = match &view.cluster().continues {
         None => of_new_cluster(cluster, ledger(&LedgerName::new(DEFAULT_LEDGER)?)),
-        Some(lineage) => of_continuation(cluster, view, lineage, ledger)?,
+        Some(lineage) => of_continuation(cluster, view, lineage)?,
     };
+    if view.cluster().continues.is_some() && !needs_renewals(cluster, view)? {
+        records.extend(ledger_names(view).map(ledger));
+    }
+    records.extend(last_records(cluster, view));
+    Ok(records)
+}
+
+/// Whether the cluster continues a history whose ledger records do not fit into the first transaction. Renewals do not change this.
+pub(crate) fn needs_renewals(cluster: &Cluster, view: &ReadView) -> Result<bool, FirstTransactionError> {
+    let Some(lineage) = &view.cluster().continues else { return Ok(false) };
+    let others = of_continuation(cluster, view, lineage)?.len() + last_records(cluster, view).len();
+    Ok(others + ledger_names(view).count() > MAX_OPS)
+}
+
+/// The records of the next renewal. If there are none, the first transaction is due.
+pub(crate) fn next_renewal(
+    cluster: &Cluster,
+    view: &ReadView,
+    log_vkey: impl Fn(&LedgerName) -> String,
+) -> Result<Vec<Record>, FirstTransactionError> {
+    let mut records = Vec::new();
+    let (Some(lineage), true) = (&view.cluster().continues, needs_renewals(cluster, view)?) else {
+        return Ok(records);
+    };
+    let inherited = system::Lineage::decode(lineage.clone())?.system_size();
+    let system = system_of(view)?;
+    for write in system.state_leaves(&KeyRange::prefix(LEDGER_PREFIX), Direction::Ascending, system.size())? {
+        let write = write?;
+        if inherited.contains(write.index()) {
+            let name = write.key().strip_prefix(LEDGER_PREFIX).unwrap_or_default();
+            let name = LedgerName::new(&String::from_utf8_lossy(name))?;
+            records.push(ledger_record(cluster, &name, log_vkey(&name)));
+        }
+        if records.len() == MAX_OPS {
+            break;
+        }
+    }
+    Ok(records)
+}
+
+fn system_of(view: &ReadView) -> Result<&LedgerView, StoreFault> {
+    view.system().map(|system| &**system).ok_or_else(|| StoreFault::damaged("the state", "it has no _system"))
+}
+
+fn ledger_names(view: &ReadView) -> impl Iterator<Item = &LedgerName> {
+    view.ledgers().iter().map(|ledger| &ledger.head().name).filter(|name| !name.is_registry())
+}
+
+fn ledger_record(cluster: &Cluster, name: &LedgerName, log_vkey: String) -> Record {
+    let origin = cluster.origin.ledger(name).to_string();
+    let record = system::LedgerRecord { name: name.to_string(), origin, log_vkey };
+    (system::ledger_key(name), record.encode_to_vec())
+}
+
+fn last_records(cluster: &Cluster, view: &ReadView) -> Vec<Record> {
+    let mut records = Vec::new();
     if cluster.hardening.is_some() || view.cluster().continues.is_some() {
         records.push(feature(features::HARDENING.max(view.cluster().features)));
     }
@@ -64,10 +128,10 @@ pub(crate) fn records(
         let hardening = keys.record(&cluster.id, signed_ledgers.unwrap_or_default());
         records.push((HARDENING_KEY.to_vec(), hardening.encode_to_vec()));
     }
-    Ok(records)
+    records
 }
 
-/// Whether a leader must not propose this request yet, because its followers accept only the first transaction.
+/// Whether a leader must not propose this request yet, because its followers accept only renewals and the first transaction.
 pub(crate) fn is_premature(node: &NodeContext, request: &Request) -> bool {
     let is_first = || {
         request.ledger == LedgerName::SYSTEM && request.writes.iter().any(|write| write.key == COSIGNERS_KEY)
@@ -75,6 +139,7 @@ pub(crate) fn is_premature(node: &NodeContext, request: &Request) -> bool {
     node.cluster.hardening.is_some()
         && node.state.view().cluster().registry.cosigners().is_none()
         && !is_first()
+        && !renewal::is_renewal(node.state.view().cluster(), request)
 }
 
 fn of_new_cluster(cluster: &Cluster, default_ledger: Record) -> Vec<Record> {
@@ -98,14 +163,13 @@ fn of_continuation(
     cluster: &Cluster,
     view: &ReadView,
     lineage: &Bytes,
-    ledger: impl Fn(&LedgerName) -> Record,
 ) -> Result<Vec<Record>, FirstTransactionError> {
     let epoch = view.cluster().epoch.next().ok_or(FirstTransactionError::EpochOverflow)?;
     let cosigners = CosignerSet { epoch: epoch.get(), ..cluster.cosigner_set() };
     let decoded = system::Lineage::decode(lineage.clone())?;
     let mut records = vec![
         (decoded.key(), lineage.to_vec()),
-        (RESTORE_KEY.to_vec(), pending_restore(cluster, view, decoded.previous).encode_to_vec()),
+        (RESTORE_KEY.to_vec(), pending_restore(cluster, view, &decoded)?.encode_to_vec()),
         (COSIGNERS_KEY.to_vec(), cosigners.encode_to_vec()),
     ];
     records.extend(nodes(cluster));
@@ -113,23 +177,30 @@ fn of_continuation(
     if let Some(key) = cluster.first_client.as_ref().filter(|_| view.cluster().access.is_closed()) {
         records.extend(first_client(cluster, key));
     }
-    let names = view.ledgers().iter().map(|ledger| &ledger.head().name);
-    records.extend(names.filter(|name| !name.is_registry()).map(ledger));
     Ok(records)
 }
 
-fn pending_restore(cluster: &Cluster, view: &ReadView, predecessor: String) -> RestoreRecord {
+fn pending_restore(
+    cluster: &Cluster,
+    view: &ReadView,
+    lineage: &system::Lineage,
+) -> Result<RestoreRecord, StoreFault> {
     let mut previous =
         view.cluster().restore.as_ref().map(|earlier| earlier.previous.clone()).unwrap_or_default();
-    previous.push(predecessor);
-    RestoreRecord {
+    previous.push(lineage.previous.clone());
+    // Renewals advance the head of `_system`, but are not inherited.
+    let inherited = system_of(view)?.commit_leaf(lineage.system_size())?;
+    let inherited = inherited
+        .ok_or_else(|| StoreFault::damaged("the lineage", "no block of _system ends at its size"))?;
+    let others = view.ledgers().iter().map(|ledger| ledger.head()).filter(|head| !head.name.is_registry());
+    Ok(RestoreRecord {
         cluster: cluster.origin.to_string(),
         previous,
-        cut_off_time: view.ledgers().iter().map(|ledger| ledger.head().time.get()).max().unwrap_or_default(),
+        cut_off_time: others.map(|head| head.time).fold(inherited.time, Ord::max).get(),
         hardened: cluster.hardening.is_some(),
         accepted: false,
         reason: String::new(),
-    }
+    })
 }
 
 fn nodes(cluster: &Cluster) -> impl Iterator<Item = Record> {

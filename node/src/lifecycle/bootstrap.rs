@@ -4,7 +4,7 @@
 //! Preconditions make sure that the transaction is committed exactly once, however often it is tried.
 //!
 //! A cluster that continues another has that one's history instead of a first block; its first transaction
-//! records this.
+//! records this. If that cannot hold the records of all ledgers, [renewals](renewal) come first.
 
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use quorate_core::{name::LedgerName, precondition::Precondition};
 use quorate_ledger::{
     block::Request,
     outcome::{Rejection, RequestOutcome},
+    renewal,
 };
 
 use crate::{
@@ -56,6 +57,9 @@ impl Bootstrap {
             if self.consensus.status().borrow().role == Role::Leader
                 && let Err(problem) = self.step().await
             {
+                if let BootstrapError::Records(FirstTransactionError::Store(fault)) = &problem {
+                    return self.node.health.fail(fault.to_string());
+                }
                 tracing::info!(problem = problem.to_string(), "founding the cluster");
             }
             tokio::time::sleep(TRY_EVERY).await;
@@ -72,7 +76,7 @@ impl Bootstrap {
         if self.node.state.view().ledger(&LedgerName::system()).is_none() {
             return self.sequencer.propose_first_block().await.map_err(Into::into);
         }
-        self.submit(self.first_transaction()?).await
+        self.submit(self.next_request()?).await
     }
 
     async fn submit(&self, request: Request) -> Result<(), BootstrapError> {
@@ -83,9 +87,16 @@ impl Bootstrap {
         }
     }
 
-    fn first_transaction(&self) -> Result<Request, BootstrapError> {
+    /// The next renewal, or else the first transaction.
+    fn next_request(&self) -> Result<Request, BootstrapError> {
         let view = self.node.state.view();
         let log_vkey = |name: &LedgerName| self.signer.log_key(name).verifier().to_string();
+        let renewed = first_transaction::next_renewal(&self.node.cluster, &view, log_vkey)?;
+        if !renewed.is_empty() {
+            // A repeated renewal is rejected anyway, and an earlier leader could have used up a predictable key.
+            let key = [renewal::IDEMPOTENCY_PREFIX, &documents::salt()?].concat();
+            return Ok(documents::request(key.into(), renewed, Vec::new(), &self.node.clock)?);
+        }
         let records = first_transaction::records(&self.node.cluster, &view, log_vkey)?;
         let keys = records.iter().map(|(key, _)| Bytes::from(key.clone()));
         // A continued history has the other records already.

@@ -20,6 +20,7 @@ use futures::{
     FutureExt as _,
     future::{self, BoxFuture},
 };
+use prost::Message as _;
 use quorate_core::{
     checkpoint::Checkpoint,
     key::{LogKey, VerifierKey},
@@ -38,7 +39,7 @@ use zeroize::Zeroizing;
 use super::{
     ContinueError, ContinuedFile, ContinuedLedgerFile,
     restore::next_number,
-    successor::{check_plan, make, membership},
+    successor::{check_plan, fit, make, membership},
     survivors::check_one_history,
 };
 use crate::{
@@ -202,8 +203,9 @@ fn recover_in(
     let (state, committed, uncertain) = replay(copy_state(work, best.survivor)?, best)?;
     state.recompute()?;
     let view = state.view();
+    check_not_renewing(&view)?;
     let loss = loss(best, survivors.len(), last, committed, uncertain);
-    let lineage = lineage(best.survivor, &view, now, loss)?;
+    let lineage = fit(lineage(best.survivor, &view, now, loss)?);
     let continues = ContinuedFile {
         kind: lineage.kind.clone(),
         previous: lineage.previous.clone(),
@@ -218,6 +220,20 @@ fn recover_in(
     })?;
     let (from, reasons) = (best.survivor.id(), reasons(&candidates, best));
     Ok(Recovered { cluster, lineage: made, from, reasons, last, committed, uncertain })
+}
+
+/// Renewals would count as inherited history, so the cut-off time would hide from administrators how much may be lost.
+fn check_not_renewing(view: &ReadView) -> Result<(), ContinueError> {
+    let (Some(lineage), Some(system)) = (&view.cluster().continues, view.system()) else { return Ok(()) };
+    let lineage =
+        Lineage::decode(lineage.clone()).map_err(|error| StoreFault::damaged("the lineage", error))?;
+    if system.size() <= lineage.system_size() {
+        return Ok(());
+    }
+    Err(ContinueError::Plan(format!(
+        "this cluster was {} from {}, and stopped before it accepted any write: create it again from the same source",
+        lineage.kind, lineage.previous
+    )))
 }
 
 /// A copy of the state that a survivor stored.
@@ -430,4 +446,40 @@ fn copy_tree(from: &Path, to: &Path) -> Result<(), ContinueError> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_core::{
+        access::CLUSTER,
+        name::{ClusterId, ClusterOrigin},
+    };
+    use quorate_ledger::block::Request;
+
+    use super::*;
+    use crate::store::state::testing::{self, Rig, START};
+
+    #[test]
+    fn a_cluster_that_has_renewed_records_but_not_begun_is_not_recovered() {
+        let mut rig = Rig::founded();
+        let size = rig.view().system().unwrap().size().get();
+        rig.store().flush().unwrap();
+        rig.close();
+        let id = ClusterId::new([0x55; 16]);
+        let (identity, origin) = (Identity::new(id, 1), ClusterOrigin::new("test", &id).unwrap());
+        let system = LineageLedger { name: LedgerName::SYSTEM.to_owned(), size, ..LineageLedger::default() };
+        let lineage = Lineage { ledgers: vec![system], ..Lineage::default() };
+        let successor = Successor { origin: origin.clone(), membership: "members".into(), lineage };
+        let path = rig.home.path().join("new");
+        let old = StateStore::open(&rig.path(), rig.identity, testing::options()).unwrap();
+        old.into_successor(&path, identity, successor).unwrap();
+        let state = StateStore::open(&path, identity, testing::options()).unwrap();
+        check_not_renewing(&state.view()).unwrap();
+
+        let mut renewal = Request { author: CLUSTER.to_owned(), ..testing::birth(&origin, "default") };
+        renewal.idempotency_key = "renewal/1".into();
+        renewal.writes[0].put.as_mut().unwrap().attributes.clear();
+        testing::apply_to(&state, &testing::block(START, [renewal]), None).unwrap();
+        check_not_renewing(&state.view()).unwrap_err();
+    }
 }

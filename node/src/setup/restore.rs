@@ -13,7 +13,7 @@ use quorate_ledger::{
 
 use super::{
     ContinueError, ContinuedFile, ContinuedLedgerFile,
-    successor::{make, membership, options},
+    successor::{fit, make, membership, options},
 };
 use crate::{
     config::cluster::Cluster,
@@ -65,7 +65,7 @@ pub fn restore(
                 fill(archive, ledger, importer, &mut progress)?;
             }
             importer.add_dropped()?;
-            let lineage = lineage(archive, importer.view(), now)?;
+            let lineage = fit(lineage(archive, importer.view(), now)?);
             made = Some(lineage.clone());
             Ok(Successor { origin: cluster.origin.clone(), membership: membership(cluster), lineage })
         })

@@ -2,8 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
+use prost::Message as _;
 use quorate_archive::{ArchiveError, NewDirectory, first_in};
 use quorate_core::position::Micros;
+use quorate_ledger::system::{Lineage, MAX_VALUE_LEN};
 
 use super::ContinuedFile;
 use crate::{
@@ -21,6 +23,9 @@ use crate::{
 /// Bounds while a state is filled: a machine that does nothing else.
 const WRITE_BUFFER: usize = 64 << 20;
 const STATE_TREE_CACHE: usize = 256 << 20;
+
+/// The cluster file must fit into a Kubernetes Secret, so it lists only this many ledgers. The lineage lists all of them.
+const LISTED_LEDGERS: usize = 4_096;
 
 /// Why no cluster was created. Nothing is at its place then.
 #[derive(Debug, thiserror::Error)]
@@ -66,13 +71,14 @@ pub(super) fn make(
     plan: &Plan,
     out: &Path,
     now: Micros,
-    continues: ContinuedFile,
+    mut continues: ContinuedFile,
     is_hardened: bool,
     seed: impl FnOnce(&Cluster, &Path, Identity) -> Result<(), ContinueError>,
 ) -> Result<Cluster, ContinueError> {
     check_plan(plan, out)?;
     let new = NewDirectory::begin(out)?;
     let making = new.path();
+    continues.ledgers.truncate(LISTED_LEDGERS);
     let cluster = provision_continuing(plan, making, now, continues, is_hardened)?;
     let data = |id: u64| making.join(format!("node-{id}")).join(&plan.data_dir);
     let identity = |node_id| Identity::new(cluster.id, node_id);
@@ -94,6 +100,14 @@ pub(super) fn make(
     }
     new.finish()?;
     Ok(cluster)
+}
+
+/// Keeps only the note of `_system` if the lineage would otherwise be too long for one value. No verification needs the notes.
+pub(super) fn fit(mut lineage: Lineage) -> Lineage {
+    if !u32::try_from(lineage.encoded_len()).is_ok_and(|length| length <= MAX_VALUE_LEN) {
+        lineage.ledgers.iter_mut().skip(1).for_each(|ledger| ledger.note = String::new());
+    }
+    lineage
 }
 
 /// Refuses a place that is not empty, and data directories that are not below the nodes' folders.
@@ -136,4 +150,22 @@ pub(super) fn membership(cluster: &Cluster) -> bytes::Bytes {
     });
     let configs = vec![cluster.members.keys().map(|id| id.get()).collect()];
     consensus::encode_membership(&Membership { configs, members: members.collect() })
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_ledger::system::LineageLedger;
+
+    use super::*;
+
+    #[test]
+    fn notes_are_left_out_only_if_the_lineage_is_too_long() {
+        let notes_kept = |count| {
+            let ledger = LineageLedger { note: "n".repeat(1 << 20), ..LineageLedger::default() };
+            let lineage = fit(Lineage { ledgers: vec![ledger; count], ..Lineage::default() });
+            assert_eq!(lineage.ledgers.len(), count);
+            lineage.ledgers.iter().rposition(|ledger| !ledger.note.is_empty()).unwrap() + 1
+        };
+        assert_eq!((notes_kept(31), notes_kept(32)), (31, 1));
+    }
 }

@@ -61,8 +61,9 @@ fn check_not_older(
     signed: &BTreeMap<LedgerName, LastSigned>,
     heads: &[NewCheckpoint],
 ) -> Result<(), CertificationError> {
+    let sizes: BTreeMap<_, _> = heads.iter().map(|head| (&head.ledger, head.size)).collect();
     for (name, last) in signed {
-        let size = heads.iter().find(|head| head.ledger == *name).map_or(TreeSize::ZERO, |head| head.size);
+        let size = sizes.get(name).copied().unwrap_or(TreeSize::ZERO);
         if size < last.size {
             return Err(CertificationError::Stale { name: name.clone(), size, signed: last.size });
         }

@@ -1,12 +1,20 @@
 //! The checks around a cluster's first transaction and its hardening. `tests/liar` covers the others with real nodes.
 
+use std::path::Path;
+
 use bytes::Bytes;
 use quorate_core::{
     block::BlockKey,
+    entry::MAX_OPS,
     hash::Hash,
+    name::ClusterId,
     position::{BlockHeight, Term},
 };
-use quorate_ledger::{apply::apply, block::Write};
+use quorate_ledger::{
+    apply::apply,
+    block::Write,
+    system::{Lineage, LineageLedger},
+};
 
 use super::*;
 use crate::{
@@ -21,19 +29,74 @@ use crate::{
     sequencer::documents,
     store::{
         log::{Identity, LogConfig},
-        state::StateOptions,
+        state::{StateOptions, Successor, testing},
     },
 };
+
+const CUT_OFF: u64 = 1_000_000;
 
 struct Follower {
     node: NodeContext,
     authority: EntryAuthority,
+    /// The Raft index of the block at height 0.
+    first_index: u64,
     _home: tempfile::TempDir,
 }
 
 impl Follower {
     /// An empty node of a hardened cluster of three, after `edit` has changed its cluster file.
     fn new(edit: impl FnOnce(&mut Cluster)) -> Self {
+        Self::with_state(|cluster, path, identity| {
+            edit(cluster);
+            StateStore::create(path, identity, &StateOptions::default()).unwrap();
+        })
+    }
+
+    /// A node that continues a hardened history with this many ledgers, which ends at [`CUT_OFF`].
+    fn continuing(ledgers: usize) -> Self {
+        Self::with_state(|cluster, path, identity| {
+            let mut old = testing::Rig::new();
+            let apply = |requests: &[Request]| {
+                let requests = requests.iter().map(|one| Request { not_after: CUT_OFF, ..one.clone() });
+                old.apply(&testing::block(CUT_OFF, requests));
+            };
+            old.apply(&testing::genesis(testing::CLUSTER_NAME, testing::CLUSTER, CUT_OFF));
+            let births: Vec<_> =
+                (0..ledgers).map(|at| testing::birth(&testing::origin(), &format!("l{at}"))).collect();
+            births.chunks(63).for_each(apply);
+            let keys = cluster.hardening.as_ref().unwrap();
+            let hardening = keys.record(&ClusterId::new(testing::CLUSTER), Vec::new()).encode_to_vec();
+            apply(&[testing::request(
+                LedgerName::SYSTEM,
+                "harden",
+                [testing::put(HARDENING_KEY, &hardening)],
+            )]);
+            let heads = old
+                .view()
+                .ledgers()
+                .iter()
+                .map(|ledger| LineageLedger {
+                    name: ledger.head().name.to_string(),
+                    size: ledger.size().get(),
+                    ..LineageLedger::default()
+                })
+                .collect();
+            let lineage = Lineage { number: 1, ledgers: heads, ..Lineage::default() };
+            let successor =
+                Successor { origin: cluster.origin.clone(), membership: membership(&[1, 2, 3]), lineage };
+            old.store().flush().unwrap();
+            old.close();
+            let old_state = StateStore::open(&old.path(), old.identity, testing::options()).unwrap();
+            old_state.into_successor(path, identity, successor).unwrap();
+            cluster.continues = Some(Continued {
+                kind: "restored".to_owned(),
+                previous: testing::origin(),
+                ledgers: Vec::new(),
+            });
+        })
+    }
+
+    fn with_state(create: impl FnOnce(&mut Cluster, &Path, Identity)) -> Self {
         let home = tempfile::tempdir().unwrap();
         let listen = std::net::Ipv4Addr::LOCALHOST.into();
         let node = |id| NodePlan {
@@ -52,15 +115,15 @@ impl Follower {
             open: false,
         };
         let mut cluster = provision_hardened(&plan, home.path(), Clock::system().now()).unwrap();
-        edit(&mut cluster);
         let identity = Identity::new(cluster.id, 2);
         let [log, state] = ["log", "state"].map(|name| home.path().join(name));
         LogStore::create(&log, identity).unwrap();
-        StateStore::create(&state, identity, &StateOptions::default()).unwrap();
+        create(&mut cluster, &state, identity);
         let log = LogStore::open(&log, identity, LogConfig::default()).unwrap();
         let state = Arc::new(StateStore::open(&state, identity, StateOptions::default()).unwrap());
         let node = NodeContext { cluster: Arc::new(cluster), ..NodeContext::of_test(state, Clock::system()) };
-        Self { authority: EntryAuthority::new(&node, log, [9; 32].into()), node, _home: home }
+        let first_index = next_index(node.state.view().applied().last);
+        Self { authority: EntryAuthority::new(&node, log, [9; 32].into()), node, first_index, _home: home }
     }
 
     fn genesis(&self, name: &str) -> Block {
@@ -79,6 +142,17 @@ impl Follower {
         self.block(first_transaction::records(&self.node.cluster, &self.node.state.view(), log_vkey).unwrap())
     }
 
+    fn renewal(&self, key: &str, records: Vec<(Vec<u8>, Vec<u8>)>) -> Block {
+        let mut block = self.block(records);
+        block.requests[0].idempotency_key = format!("renewal/{key}").into();
+        block
+    }
+
+    fn next_renewal(&self) -> Vec<(Vec<u8>, Vec<u8>)> {
+        let log_vkey = |name: &LedgerName| self.authority.log_vkey(name);
+        first_transaction::next_renewal(&self.node.cluster, &self.node.state.view(), log_vkey).unwrap()
+    }
+
     fn seal(&self, height: u64, block: &Block) -> (CarriedBlock, Bytes) {
         let previous =
             height.checked_sub(1).map(|height| Link { height: BlockHeight::new(height), hash: Hash::ZERO });
@@ -87,14 +161,19 @@ impl Follower {
     }
 
     fn check(&self, height: u64, block: &Block, is_settled: bool) -> Result<Decision, BoxError> {
-        self.authority.check_block(id(height), &self.seal(height, block).0, block, is_settled)
+        self.authority.check_block(
+            id(self.first_index + height),
+            &self.seal(height, block).0,
+            block,
+            is_settled,
+        )
     }
 
     fn accept(&self, height: u64, block: &Block) {
         assert_eq!(self.check(height, block, false).unwrap(), Decision::Accept);
         let state = &self.node.state;
         state
-            .apply(id(height), |view, trees| {
+            .apply(id(self.first_index + height), |view, trees| {
                 Ok(apply(view, trees, block, BlockHeight::new(height), Hash::ZERO).unwrap())
             })
             .unwrap();
@@ -222,4 +301,57 @@ fn the_checks_start_before_a_hardening_is_applied() {
         }
         assert!(!follower.accepts_voters(&[1]));
     }
+}
+
+#[test]
+fn renewals_are_refused_if_the_first_transaction_holds_all_records() {
+    let follower = Follower::continuing(2);
+    assert!(follower.next_renewal().is_empty());
+    let first = follower.first_transaction();
+    let writes = &first.requests[0].writes;
+    let keys: Vec<_> = writes.iter().map(|write| write.key.escape_ascii().to_string()).collect();
+    assert_eq!(keys[..3], ["lineage/1", "acceptance", "cosigners"]);
+    assert_eq!(keys[6..], ["ledgers/l0", "ledgers/l1", "features", "hardening"]);
+    let record = (writes[6].key.to_vec(), writes[6].put.as_ref().unwrap().value.to_vec());
+    follower.refuse(0, &follower.renewal("1", vec![record]), "the first transaction");
+    follower.accept(0, &first);
+    assert_eq!(follower.node.state.view().cluster().continues, None);
+}
+
+#[test]
+fn records_that_do_not_fit_are_renewed_before_the_first_transaction() {
+    // With the eight other records, this is one too many.
+    let ledgers = MAX_OPS - 7;
+    let follower = Follower::continuing(ledgers);
+    let NodeContext { cluster, state, .. } = &follower.node;
+    assert!(state.view().cluster().access.hardening().is_some());
+    let one_record_fewer = Cluster { hardening: None, ..Cluster::clone(cluster) };
+    assert!(!first_transaction::needs_renewals(&one_record_fewer, &state.view()).unwrap());
+    let first = follower.first_transaction();
+    let all = follower.next_renewal();
+    assert_eq!(all.len(), ledgers);
+
+    let (key, value) = all[0].clone();
+    let record = LedgerRecord::decode(&*value).unwrap();
+    let origin = cluster.origin.ledger(&LedgerName::new(&record.name).unwrap());
+    let log_vkey = LogKey::derive(&[8; 32], &origin).verifier().to_string();
+    let forged = (key, LedgerRecord { log_vkey, ..record }.encode_to_vec());
+    follower.refuse(0, &follower.renewal("1", vec![forged]), "log key");
+    let foreign = vec![all[0].clone(), (b"principals/x".to_vec(), Vec::new())];
+    follower.refuse(0, &follower.renewal("1", foreign), "the first transaction");
+
+    // An earlier leader renews a record in the middle, and proposes the first transaction too early.
+    let partial = follower.renewal("1", vec![all[100].clone()]);
+    assert!(!first_transaction::is_premature(&follower.node, &partial.requests[0]));
+    follower.accept(0, &partial);
+    follower.accept(1, &follower.first_transaction());
+    let rest = follower.next_renewal();
+    assert!(rest == [&all[..100], &all[101..]].concat());
+    follower.accept(2, &follower.renewal("2", rest));
+    assert!(follower.next_renewal().is_empty());
+
+    // Followers that lag behind compute the same first transaction.
+    assert_eq!(follower.check(3, &first, false).unwrap(), Decision::Accept);
+    follower.accept(3, &follower.first_transaction());
+    assert_eq!(state.view().cluster().restore.as_ref().unwrap().cut_off_time, CUT_OFF);
 }

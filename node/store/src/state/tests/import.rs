@@ -241,3 +241,29 @@ fn what_does_not_follow_leaves_no_store() {
         "it is there already"
     );
 }
+
+#[test]
+fn a_snapshot_cannot_replace_the_lineage_before_the_first_transaction() {
+    let successor = |loss: &str| {
+        let mut rig = Rig::founded();
+        rig.store().flush().unwrap();
+        rig.close();
+        let path = rig.home.path().join("new");
+        let lineage = Lineage { loss: loss.to_owned(), ..lineage() };
+        let successor = Successor { origin: new_origin(), membership: "members".into(), lineage };
+        let old = StateStore::open(&rig.path(), rig.identity, options()).unwrap();
+        old.into_successor(&path, NEW, successor).unwrap();
+        (StateStore::open(&path, NEW, options()).unwrap(), rig)
+    };
+    let to = successor("little");
+    let check = |loss| {
+        let from = successor(loss);
+        let copy = from.0.snapshot().unwrap();
+        let received = to.0.begin_install(&[]).unwrap();
+        crate::state::testing::copy_directory(&copy.path, &received);
+        to.0.check_snapshot(&copy.applied, &received, |_| Ok(()))
+    };
+    let refused = check("none").unwrap_err().to_string();
+    assert!(refused.contains("its lineage"), "{refused}");
+    check("little").unwrap();
+}
