@@ -230,11 +230,12 @@ impl StateStore {
     }
 
     /// Each ledger of the present view must be a prefix of the snapshot's.
-    fn check_continues(&self, snapshot: &ReadView) -> Result<(), SnapshotError> {
+    pub(super) fn check_continues(&self, snapshot: &ReadView) -> Result<(), SnapshotError> {
         let present = self.view();
         // No root covers the lineage before the first transaction, and it determines which records count as renewed.
         let lineage = &snapshot.cluster().continues;
-        if lineage.is_some() && present.system().is_some() && *lineage != present.cluster().continues {
+        let awaits_first = lineage.is_some() || snapshot.cluster().registry.cosigners().is_none();
+        if awaits_first && present.system().is_some() && *lineage != present.cluster().continues {
             return Err(SnapshotError::Refused("its lineage is not the one that this node has".to_owned()));
         }
         for ledger in present.ledgers() {

@@ -266,4 +266,9 @@ fn a_snapshot_cannot_replace_the_lineage_before_the_first_transaction() {
     let refused = check("none").unwrap_err().to_string();
     assert!(refused.contains("its lineage"), "{refused}");
     check("little").unwrap();
+
+    let mut without_lineage = (*to.0.view()).clone();
+    without_lineage.cluster.continues = None;
+    let refused = to.0.check_continues(&without_lineage).unwrap_err().to_string();
+    assert!(refused.contains("its lineage"), "{refused}");
 }
