@@ -102,10 +102,13 @@ impl Policy {
         let origin = note.checkpoint().origin.clone();
         self.check_origin(&origin)?;
         // A backup has a note and a log for each ledger, so searching all keys for each note would take quadratic time.
-        let positions = note.signatures().iter().flat_map(|line| self.positions_of(line.name()));
+        let positions = note.signatures().iter().filter_map(|line| self.position_of(line.name(), line.id()));
         let named: Vec<_> = positions.filter_map(|position| self.keys.get(position)).cloned().collect();
         let opened = note.open(&named)?;
-        let is_log = |key: &VerifierKey| self.logs_named(&origin).any(|log| log.key == *key);
+        let is_log = |key: &VerifierKey| {
+            key.name() == origin
+                && self.position_of(&origin, key.id()).is_some_and(|position| position < self.logs.len())
+        };
         if !opened.signers().iter().any(|signer| is_log(signer.key())) {
             return Err(PolicyError::NotSignedByLog { origin });
         }

@@ -258,7 +258,7 @@ impl Draft {
         let witness_keys = self.witnesses.iter().map(|witness| witness.key.clone());
         let keys: Vec<_> = log_keys.chain(witness_keys).collect();
         let mut by_name: Vec<_> = (0..keys.len()).collect();
-        by_name.sort_by_key(|position| keys.get(*position).map(VerifierKey::name));
+        by_name.sort_by_key(|position| keys.get(*position).map(|key| (key.name(), key.id())));
         Ok(Policy {
             keys,
             by_name,

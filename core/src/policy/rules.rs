@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::hash::{Hash, sha256};
-use crate::key::{OtherKey, VerifierKey};
+use crate::key::{KeyId, OtherKey, VerifierKey};
 
 /// Longest policy file that is read, in bytes. The policy of a backup lists up to 100,000 logs.
 pub const MAX_POLICY_BYTES: usize = 32 << 20;
@@ -195,7 +195,7 @@ pub struct Policy {
     pub(super) administrators: BTreeSet<Hash>,
     /// The keys of all logs and witnesses, in this order: what a note is opened with.
     pub(super) keys: Vec<VerifierKey>,
-    /// The positions in `keys`, sorted by the name of the key and then by position.
+    /// The positions in `keys`, sorted by the name of the key and then by its id.
     pub(super) by_name: Vec<usize>,
 }
 
@@ -209,18 +209,17 @@ impl Policy {
     /// The log with this origin; the first one if there are several keys for it.
     #[must_use]
     pub fn log(&self, origin: &str) -> Option<&Log> {
-        self.logs_named(origin).next()
+        let name_at = |position: &usize| self.keys.get(*position).map(VerifierKey::name);
+        let first = self.by_name.partition_point(|position| name_at(position) < Some(origin));
+        let named = self.by_name.iter().skip(first).take_while(|position| name_at(position) == Some(origin));
+        self.logs.get(*named.min()?)
     }
 
-    pub(super) fn logs_named(&self, origin: &str) -> impl Iterator<Item = &Log> {
-        self.positions_of(origin).filter_map(|position| self.logs.get(position))
-    }
-
-    /// The positions in `keys` of the keys with this name, in ascending order.
-    pub(super) fn positions_of(&self, name: &str) -> impl Iterator<Item = usize> {
-        let name_at = move |position: &usize| self.keys.get(*position).map(VerifierKey::name);
-        let first = self.by_name.partition_point(|position| name_at(position) < Some(name));
-        self.by_name.iter().skip(first).copied().take_while(move |position| name_at(position) == Some(name))
+    /// The position in `keys` of the key with this name and id.
+    pub(super) fn position_of(&self, name: &str, id: KeyId) -> Option<usize> {
+        let label_at = |position: &usize| self.keys.get(*position).map(|key| (key.name(), key.id()));
+        let found = self.by_name.binary_search_by_key(&Some((name, id)), label_at).ok()?;
+        self.by_name.get(found).copied()
     }
 
     /// All witnesses of the file with Ed25519 keys, whether or not the quorum counts them. The rest are
