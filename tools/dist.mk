@@ -76,7 +76,7 @@ $(BINARIES)/%/python-library: | $(BINARIES)
 	$(MATURIN) --strip --manifest-path client/python/Cargo.toml --out $(@D)
 	touch $@
 
-# Packages. Each has its SBOM beside it, in a file with the same name and the suffix .cdx.json.
+# Packages. Each one that contains a program has its SBOM beside it, in a file with the same name and the suffix .cdx.json.
 
 # $(call pack,FORMAT,BINARY)
 pack = ARCHITECTURE=$* QUORATE=$(BINARIES)/$(HOST)/$(2) tools/package $(1) $(BINARIES)/$*/$(2) $(OUT)
