@@ -208,10 +208,9 @@ where
         let facts = ledger.facts(self.state_trees, position, request)?;
         let seals = SealCheck::new(self.access(), ledger.name(), request, &facts, signed);
         let sealed = ledger.sealed(self.state_trees, seals.keys())?;
-        let named = if id == LedgerId::SYSTEM { self.named(request)? } else { BTreeMap::new() };
-        let renewed = match renewal::required_by(&self.after, request) {
-            Some((keys, inherited)) => ledger.count_written_since(self.state_trees, &keys, inherited)?,
-            None => 0,
+        let (named, renewed) = match id {
+            LedgerId::SYSTEM => (self.named(request)?, self.renewed(request, ledger)?),
+            _ => (BTreeMap::new(), 0),
         };
         let judged =
             judge::judge(request, &facts, &rules).map_err(NotCommitted::from).and_then(|operations| {
@@ -266,6 +265,18 @@ where
         }
         let view = self.after.system_view(self.origin());
         hardening::authorise_writes(&view, request, ledger.name(), ledger.time())
+    }
+
+    /// How many of the ledger records that a first transaction leaves out have been renewed.
+    fn renewed(
+        &self,
+        request: &Request,
+        system: &OpenLedger<'a, V>,
+    ) -> Result<usize, ApplyError<<V as View>::Error>> {
+        match renewal::required_by(&self.after, request) {
+            Some((keys, inherited)) => system.count_written_since(self.state_trees, &keys, inherited),
+            None => Ok(0),
+        }
     }
 
     /// Checks the authority for a request to `_system` and its records, and returns what they change.
