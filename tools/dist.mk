@@ -105,15 +105,19 @@ wheel-%: $(BINARIES)/%/quorate-client | $(OUT)
 python-%: $(BINARIES)/%/python-library | $(OUT)
 	@$(call with-sbom,$(call copy,$(BINARIES)/$*/quorate-*.whl),$(FULL) --of client/python)
 
-# The plugin must lie where dnf's Python looks for it, so each release of Enterprise Linux has its own RPM.
-dnf-gate = RELEASE=$$(TZ=UTC git log -1 --format=%cd --date=format-local:%Y%m%d.%H%M%S).$(1) DNF_SITE=/usr/lib/python$(2)/site-packages \
-	$(call pack,dnf,quorate-client)
+# The plugin must lie where dnf's Python looks for it, so each release of Enterprise Linux has its own RPM. DNF_SITE
+# asks for another place instead.
+dnf-gate = DISTRIBUTION=$(1) DNF_SITE=/usr/lib/python$(2)/site-packages $(call pack,dnf,quorate-client)
 
 gates-%: $(BINARIES)/%/quorate-client $(BINARIES)/$(HOST)/quorate-client
 	@$(call with-sbom,$(call pack,apt,quorate-client),$(CLIENT))
+ifdef DNF_SITE
+	@$(call with-sbom,$(call pack,dnf,quorate-client),$(CLIENT))
+else
 	@$(call with-sbom,$(call dnf-gate,el8,3.6),$(CLIENT))
 	@$(call with-sbom,$(call dnf-gate,el9,3.9),$(CLIENT))
 	@$(call with-sbom,$(call dnf-gate,el10,3.12),$(CLIENT))
+endif
 
 npm: page | $(OUT)
 	@$(call with-sbom,echo $(OUT)/$$(npm pack --silent --pack-destination $(OUT) ./client/web),--target wasm32-unknown-unknown --of client/web/wasm)
