@@ -148,7 +148,10 @@ impl Follower {
         let Plan { action, doubt } = plan?;
         let is_harmless = matches!(doubt, Some(Doubt::Unproven(_) | Doubt::Gone)) && self.is_watched(now);
         let doubt = doubt.filter(|_| !is_harmless);
-        if doubt.is_none() && !matches!(action, Action::Learn(_)) {
+        // A rotated file that is still unread may be the next to be removed.
+        let is_behind =
+            matches!(action, Action::Learn(_) | Action::Leave { next: Some(_), is_newest: false, .. });
+        if doubt.is_none() && !is_behind {
             self.watched_at = Some(now);
         }
         if !self.is_due(&action, doubt.as_ref(), now) {

@@ -83,12 +83,16 @@ impl Entry {
         stamp.created_ns != 0 && self.has_identity_of(stamp)
     }
 
-    /// Whether this is the stamped file with nothing added. Compression keeps its time, or the date in its name.
-    pub(super) fn is_unchanged(&self, stamp: &Stamp) -> Result<bool, Error> {
-        let is_same = self.is_certainly(stamp)
+    /// Whether this is the stamped file, or was compressed from it. Compression keeps its time, or the date in its name.
+    pub(super) fn may_be(&self, stamp: &Stamp) -> bool {
+        self.is_certainly(stamp)
             || self.modified_ns == stamp.modified_ns
-            || (stamp.date != 0 && self.name.date() == stamp.date);
-        Ok(is_same && self.short_length()? == stamp.length)
+            || (stamp.date != 0 && self.name.date() == stamp.date)
+    }
+
+    /// Whether this is the stamped file with nothing added.
+    pub(super) fn is_unchanged(&self, stamp: &Stamp) -> Result<bool, Error> {
+        Ok(self.may_be(stamp) && self.short_length()? == stamp.length)
     }
 
     /// Whether this was copied from `original`, which still has all of its content.

@@ -275,11 +275,11 @@ impl Search<'_> {
             return Ok((place, None));
         }
         let was_empty = finished.last.filter(|last| last.length == 0);
-        // Lines that were added to it during its rotation do not change the time that compression gives it.
-        let has_grown =
-            |entry: &Entry, last: Stamp| entry.is_certainly(&last) || entry.modified_ns == last.modified_ns;
+        // Lines may have been added to it during its rotation. If it was a copy that had only begun, compression gives it the time
+        // that the log file had then.
+        let copied_ns = finished.next.filter(|next| next.length == 0).map(|next| next.modified_ns);
         let is_unread = |entry: &Entry| {
-            was_empty.is_some_and(|last| has_grown(entry, last))
+            was_empty.is_some_and(|last| entry.may_be(&last) || Some(entry.modified_ns) == copied_ns)
                 || finished.next.is_some_and(|next| entry.is_certainly(&next))
         };
         if let Some(index) = listing.rotated().iter().position(is_unread) {
@@ -319,6 +319,9 @@ impl Search<'_> {
             (None, _) if nothing_moved || (finished.next.is_none() && listing.live.is_none()) => None,
             (Some(oldest), _) if live.is_some() && !oldest.is_empty()? && listing.is_copy(oldest)? => None,
             (Some(_), _) if finished.last.is_none_or(|last| last.length == 0) && unread > 0 => None,
+            (Some(_), Some(other)) if finished.last.is_none() && self.position.finished.is_some() => {
+                Some(may_be_rotated(other))
+            }
             (Some(_), _) if finished.last.is_none() => Some(Doubt::Unproven(
                 "it had no rotated files at the last run, so none shows that rotation has removed nothing",
             )),

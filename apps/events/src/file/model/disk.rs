@@ -67,7 +67,10 @@ impl Disk {
             Operation::Rename(from, to) => fs::rename(from, to).unwrap(),
             Operation::Create(path) => drop(File::create(path).unwrap()),
             Operation::Copy { from, to, is_complete } => {
-                fs::write(to, part(&fs::read(from).unwrap(), *is_complete)).unwrap()
+                // The second half is appended, so an empty copy keeps its time.
+                let mut copy = File::options().append(true).create(true).open(to).unwrap();
+                let copied = fs::read(to).unwrap().len();
+                copy.write_all(&part(&fs::read(from).unwrap(), *is_complete)[copied..]).unwrap();
             }
             Operation::Gzip { from, to, is_complete, time } => {
                 let mut encoder = GzEncoder::new(Vec::new(), Compression::none());

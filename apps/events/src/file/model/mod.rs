@@ -1,7 +1,7 @@
 //! A seeded model test. A program writes numbered lines while its log is rotated one file operation at a time. Between any two
 //! operations the follower may take steps, be killed, meet an outage, or have its events erased or their ledger dropped.
 //!
-//! * The events are whole lines, each once and in order.
+//! * The events are whole lines, each once and in order. If the rest of a line was destroyed, its start is appended and reported.
 //! * Each run of missing lines is reported.
 //! * Nothing is reported unless evidence was destroyed, in one of the ways that `Run::is_excused` lists.
 //!
@@ -28,7 +28,8 @@ use crate::options::{FileOptions, UnfinishedLine};
 
 const SEEDS: u64 = 150;
 /// These once found a bug.
-const REGRESSIONS: [u64; 6] = [258, 375, 793, 1_518, 1_587, 1_961];
+const REGRESSIONS: &[u64] =
+    &[258, 375, 793, 1_518, 1_587, 1_961, 4_575, 10_062, 10_739, 11_063, 14_877, 15_547, 19_551];
 const ACTIONS: usize = 150;
 
 struct Run {
@@ -52,6 +53,8 @@ struct Run {
     has_live_lines: bool,
     since: SinceSettled,
     reports: usize,
+    /// How many of the reports are about a line without an ending.
+    cuts: usize,
     history: Vec<String>,
 }
 
@@ -124,6 +127,7 @@ impl Run {
             has_live_lines: false,
             since: SinceSettled::default(),
             reports: 0,
+            cuts: 0,
         }
     }
 
@@ -259,6 +263,7 @@ impl Run {
         for report in output.warnings.into_iter().chain(result.as_ref().err().map(ToString::to_string)) {
             self.history.push(format!("report: {report}"));
             self.reports += 1;
+            self.cuts += usize::from(report.contains("may be part of a record"));
             if !self.is_excused(&report) {
                 return Err("false report".to_owned());
             }
@@ -324,8 +329,12 @@ impl Run {
     fn check(&self) -> Result<(), String> {
         let (mut next, mut gaps) = (0, Vec::new());
         let mut count_gap = |from, to| gaps.extend((from..to).find(|line| !self.doomed.contains(line)));
+        let mut cuts = 0;
         for event in &self.store.events {
-            let Some(skipped) = self.lines[next..].iter().position(|line| line.as_bytes() == event) else {
+            let skipped = self.lines[next..].iter().position(|line| line.as_bytes().starts_with(event));
+            cuts +=
+                usize::from(skipped.is_some_and(|skipped| self.lines[next + skipped].len() > event.len()));
+            let Some(skipped) = skipped.filter(|_| cuts <= self.cuts) else {
                 return Err(format!("repeated, reordered or cut: {event:?}"));
             };
             count_gap(next, next + skipped);
@@ -347,7 +356,7 @@ fn each_line_arrives_once_or_a_gap_is_reported() {
         Vec::from_iter(from.parse().unwrap()..to.parse().unwrap())
     });
     let is_slow = Run::new(0, None).disk.is_slow;
-    let usual = (0..if is_slow { SEEDS / 10 } else { SEEDS }).chain(REGRESSIONS);
+    let usual = (0..if is_slow { SEEDS / 10 } else { SEEDS }).chain(REGRESSIONS.iter().copied());
     let mut failures = Vec::new();
     let (mut runs, mut silent_runs, mut lines) = (0, 0, 0);
     for seed in seeds.unwrap_or(usual.collect()) {
