@@ -89,7 +89,7 @@ help-all:
 	@echo '  make gate-figures    Measure the latency of admission control, and the package gate against sha256sum'
 	@echo '  make event-figures   Measure appending events, and querying them with SQL'
 	@echo '  make curves          Measure scaling with the number of clients, keys, ledgers and nodes, and with the value size'
-	@echo '  make scale           Measure many ledgers, distant nodes and many keys against their targets (needs root; BEFORE=OLD_BINARY)'
+	@echo '  make scale           Measure many ledgers, distant nodes and many keys (needs root)'
 	@echo '  make audit-figures   Measure the overhead of an auditor'
 	@echo '  make archive-figures Measure the memory and time of archiving 5 million events, and of reading one of them'
 	@echo '  make backup-figures  Measure the lag of a continuous backup under 1,000 writes a second'
@@ -501,7 +501,7 @@ event-figures: build
 curves: build
 	tests/compare/curves --quorate $(QUORATE) --out $(CARGO_TARGET_DIR)/curves
 
-# Takes hours. ROWS selects rows and passes options, such as ROWS='--quick ledgers'; join and scan need BEFORE, an older binary.
+# Takes hours. ROWS selects rows and passes options, such as ROWS='--quick ledgers'. BEFORE names an older binary to compare with.
 scale: build
 	tests/compare/scale --quorate $(QUORATE) $(if $(BEFORE),--before $(BEFORE)) --json $(CARGO_TARGET_DIR)/scale.json $(ROWS)
 

@@ -138,16 +138,17 @@ def restart(options: argparse.Namespace, folder: pathlib.Path, results: Results)
 
 def kept_cluster(options: argparse.Namespace) -> pathlib.Path | None:
     """Where --keep stores the cluster for `join`. The name identifies the binary that wrote it."""
-    return options.keep / f"join-{options.join_keys}-{options.digests['before']}" if options.keep else None
+    writer = options.digests["before" if options.before else "quorate"]
+    return options.keep / f"join-{options.join_keys}-{writer}" if options.keep else None
 
 
 def loaded_cluster(options: argparse.Namespace, folder: pathlib.Path) -> pathlib.Path:
-    """A stopped cluster that the old binary has written, so that both binaries can open it."""
+    """A stopped cluster. The old binary writes it if there is one, so that both binaries can open it."""
     loaded = kept_cluster(options) or folder / "loaded"
     if loaded.exists():
         say(f"join: using {loaded}")
         return loaded
-    with Quorate(options.before, folder / "loading") as party:
+    with Quorate(options.before or options.quorate, folder / "loading") as party:
         party.fill(options.join_keys)
         party.settle()
         party.shut_down()
@@ -191,11 +192,13 @@ def join_once(options: argparse.Namespace, program: pathlib.Path, loaded: pathli
 
 def join(options: argparse.Namespace, folder: pathlib.Path, results: Results) -> None:
     loaded = loaded_cluster(options, folder)
-    joins = [functools.partial(join_once, options, program, loaded, folder / "copy") for program in (options.quorate, options.before)]
+    programs = {"new": options.quorate} | ({"old": options.before} if options.before else {})
+    joins = [functools.partial(join_once, options, program, loaded, folder / "copy") for program in programs.values()]
     runs = alternate("join", options.join_rounds, *joins)
-    results.ratio("join", "seconds", *runs)
-    results.ratio("join_writers", "share", *runs)
-    for name, run in zip(("new", "old"), map(medians, runs), strict=True):
+    if options.before:
+        results.ratio("join", "seconds", *runs)
+        results.ratio("join_writers", "share", *runs)
+    for name, run in zip(programs, map(medians, runs), strict=True):
         results.detail(f"join, {name} binary", f"{seconds(run['seconds'])}, from {'a snapshot' if run['snapshots'] else 'the log'}; "
                        f"writers keep {run['share']:.0%} of {run['baseline_per_second']:,.0f}/s; "
                        f"longest wait {seconds(run['longest_wait_s'])} "
@@ -234,8 +237,9 @@ def scan(options: argparse.Namespace, folder: pathlib.Path, results: Results) ->
             party.fill(options.scan_keys)
             party.settle()
         runs = alternate("scan", options.rounds, *(functools.partial(scan_once, party, options.scan_keys) for party in parties.values()))
-    results.ratio("scan", "seconds", *runs)
-    for name, run in zip(("new", "old"), map(medians, runs), strict=True):
+    if options.before:
+        results.ratio("scan", "seconds", *runs)
+    for name, run in zip(parties, map(medians, runs), strict=True):
         results.detail(f"scan, {name} binary",
                        f"{seconds(run['seconds'])}; CPU: client {seconds(run['client_cpu_s'])}, nodes {seconds(run['nodes_cpu_s'])}")
 
