@@ -66,13 +66,16 @@ async fn run(kube: &Kubernetes, context: &Context, backup: &QuorateBackup) -> Re
 }
 
 pub(crate) async fn reconcile_schedule(
-    scheduled: Arc<QuorateScheduledBackup>,
+    cached: Arc<QuorateScheduledBackup>,
     context: Arc<Context>,
 ) -> Result<Action> {
-    if scheduled.metadata.deletion_timestamp.is_some() {
+    // The cache can lack the status of the last round, which is the only record of a stalled run that it deleted.
+    let api = Kubernetes::new(&context.client, &*cached, &cached.spec.cluster);
+    let scheduled = api.get::<QuorateScheduledBackup>(&cached.name_any()).await?;
+    let Some(scheduled) = scheduled.filter(|found| found.metadata.deletion_timestamp.is_none()) else {
         return Ok(Action::await_change());
-    }
-    let kube = Kubernetes::new(&context.client, &*scheduled, &scheduled.spec.cluster);
+    };
+    let kube = Kubernetes::new(&context.client, &scheduled, &scheduled.spec.cluster);
     let before = scheduled.status.clone().unwrap_or_default();
     let mut runs: Vec<Job> = kube.list(&[&format!("{SCHEDULE}={}", scheduled.name_any())]).await?;
     runs.sort_by_key(Job::creation_timestamp);
@@ -90,9 +93,9 @@ pub(crate) async fn reconcile_schedule(
     let (reason, message) = outcome.unwrap_or_else(|error| ("Retrying", format!("{error:#}")));
     let condition =
         Condition::new("Ready", Some(["Scheduled", FOLLOWING].contains(&reason)), reason, &message);
-    status.conditions = context.announce(&*scheduled, &before.conditions, vec![condition]).await;
+    status.conditions = context.announce(&scheduled, &before.conditions, vec![condition]).await;
     if status != before {
-        kube.set_status(&*scheduled, json!(status)).await?;
+        kube.set_status(&scheduled, json!(status)).await?;
     }
     Ok(Action::requeue(PAUSE))
 }
