@@ -105,6 +105,7 @@ struct RuleArgs {
 
     /// Require that the certificate names this source repository, such as https://github.com/org/app; * matches any text
     #[arg(long, value_name = "PATTERN")]
+    #[allow(rustdoc::bare_urls, reason = "this is help text, which would show the markup of a link")]
     source_repository: Option<String>,
 
     /// Require that the certificate names this source ref, such as refs/heads/main; * matches any text
