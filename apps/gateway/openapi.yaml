@@ -459,12 +459,12 @@ components:
       required: true
       description: A log index, or an RFC 3339 time for the last transaction at or before it.
       example: "0"
-      schema: {type: string, pattern: "^([0-9]{1,18}|[0-9]{4}-[0-9]{2}-[0-9]{2}[Tt ][0-9:.]+([Zz]|[+ -][0-9:]+))$"}
+      schema: {type: string, anyOf: [{pattern: "^[0-9]{1,18}$"}, {format: date-time}]}
     at:
       name: at
       in: query
       description: Reads as of this log index or RFC 3339 commit time.
-      schema: {type: string, pattern: "^([0-9]{1,18}|[0-9]{4}-[0-9]{2}-[0-9]{2}[Tt ][0-9:.]+([Zz]|[+ -][0-9:]+))?$"}
+      schema: {type: string, anyOf: [{pattern: "^[0-9]{0,18}$"}, {format: date-time}]}
     cursor: {name: cursor, in: query, description: The next_cursor of the previous page., schema: {type: string, pattern: "^[0-9]{0,18}$"}}
     limit: {name: limit, in: query, description: 0 means the default., schema: {type: integer, minimum: 0, maximum: 1000, default: 100}}
     subject:

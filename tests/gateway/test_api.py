@@ -170,10 +170,10 @@ def test_schemathesis_finds_nothing(work, api, pytestconfig):
     work.sh(f"quorate sigstore --log default create --url {api.gateway.url} --out log")
     run = f"schemathesis run {api.gateway.url}/v1/openapi.yaml --header 'Authorization: Bearer {api.key}'"
     run += " --checks all --seed 1 --suppress-health-check all"
-    # A schema cannot say which strings are valid gate policies, version ranges or attestations.
+    # A schema cannot say which strings are valid gate policies, version ranges or attestations, and OTLP has its own.
     settings = """
         [[operations]]
-        include-operation-id = ["gate", "notarize", "untrust", "storeAttestations"]
+        include-operation-id = ["gate", "notarize", "untrust", "storeAttestations", "exportLogs"]
         checks.positive_data_acceptance.expected-statuses = ["2xx", "400", "401", "403", "404", "409"]
 
         [[operations]]
@@ -183,6 +183,12 @@ def test_schemathesis_finds_nothing(work, api, pytestconfig):
     work.write("schemathesis.toml", settings.encode())
     work.sh(f"{run} --phases examples,coverage")
     if pytestconfig.option.long:
+        # In its stateful phase, Schemathesis takes a valid time in this path for an invalid one.
+        settings += """
+            [[operations]]
+            include-operation-id = "getTransaction"
+            checks.negative_data_rejection.enabled = false
+        """
         # Random ledgers do not exist, so most requests would end with status 404.
         work.write("schemathesis.toml", f'parameters."path.ledger" = "default"{settings}'.encode())
         work.sh(f"{run} --phases fuzzing,stateful --max-examples 200")
