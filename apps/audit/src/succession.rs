@@ -1,7 +1,7 @@
 //! Carries an auditor's directory over to a cluster that was restored from the audited one.
 //!
 //! Contract: nothing changes unless every ledger can be carried over. An audit takes the new origin only if the cluster
-//! [proves](crate::continuity) that it has kept everything. Otherwise its state is set aside, and only on request.
+//! [proves](Continuity) that it has kept everything. Otherwise its state is set aside, and only on request.
 //!
 //! Either step separates the old origin from the record of what the witness signed for it. The origin is therefore *retired*
 //! first, in `<ledger>.retired`, and the key never signs for it again. **If we crash** in between, the next start repeats the steps.

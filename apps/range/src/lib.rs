@@ -1,13 +1,13 @@
 //! Exports everything that a ledger committed between two times, with a proof that an auditor verifies offline.
 //!
-//! [`export`] writes two files. The *rows file* has one row for each operation, as CSV or JSON Lines. The *proof file* has
+//! [`export()`] writes two files. The *rows file* has one row for each operation, as CSV or JSON Lines. The *proof file* has
 //! the leaves of the range, the leaf on either side of it, and a certified checkpoint (`docs/formats.md` §8).
 //!
-//! If [`verify`] succeeds, every cell of every row follows from the certified log, the rows are all the operations of the
+//! If [`verify()`] succeeds, every cell of every row follows from the certified log, the rows are all the operations of the
 //! range in order, and every value that is missing was erased. Both functions stream: their memory depends on the largest
 //! transaction or row, and not on the length of the range.
 //!
-//! [`export_trail`] writes the same two files for all the ledgers of a trail, and [`verify`] reads those too.
+//! [`export_trail`] writes the same two files for all the ledgers of a trail, and [`verify()`] reads those too.
 #![deny(missing_docs)]
 
 mod erasures;

@@ -2,10 +2,11 @@
 //!
 //! [`plan_trail`] reads the logs without values and finds the revisions that a [`Selection`] matches and that are not erased yet.
 //! [`TrailPlan::execute`] erases exactly those, so a value that is written after the plan was confirmed is never affected. The logs
-//! are the only state: after an interruption, a new plan contains what is left. [`plan`] does the same for a ledger that was never rotated.
+//! are the only state: after an interruption, a new plan contains what is left. [`plan()`] does the same for a ledger that was
+//! never rotated.
 //!
 //! A rotated ledger takes no transactions, so its erasures are recorded in the trail's control ledger. The values are destroyed when the
-//! ledger is archived and dropped ([`retire`]), or when its archive is rewritten ([`apply_erasures`]).
+//! ledger is archived and dropped ([`retire()`]), or when its archive is rewritten ([`apply_erasures`]).
 
 mod archives;
 mod error;
