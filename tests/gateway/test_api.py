@@ -183,12 +183,8 @@ def test_schemathesis_finds_nothing(work, api, pytestconfig):
     work.write("schemathesis.toml", settings.encode())
     work.sh(f"{run} --phases examples,coverage")
     if pytestconfig.option.long:
-        # In its stateful phase, Schemathesis takes a valid time in this path for an invalid one.
-        settings += """
-            [[operations]]
-            include-operation-id = "getTransaction"
-            checks.negative_data_rejection.enabled = false
-        """
         # Random ledgers do not exist, so most requests would end with status 404.
         work.write("schemathesis.toml", f'parameters."path.ledger" = "default"{settings}'.encode())
-        work.sh(f"{run} --phases fuzzing,stateful --max-examples 200")
+        work.sh(f"{run} --phases fuzzing --max-examples 200")
+        # In this phase, Schemathesis takes a valid time in a path for an invalid one.
+        work.sh(f"{run} --phases stateful --max-examples 200 --exclude-checks negative_data_rejection")
