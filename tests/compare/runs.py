@@ -25,12 +25,15 @@ def alternate(what: str, rounds: int, *sides: Callable[[], Run]) -> list[list[Ru
     return runs
 
 
+def binaries(options: argparse.Namespace) -> dict[str, pathlib.Path]:
+    return {"new": options.quorate} | ({"old": options.before} if options.before else {})
+
+
 @contextlib.contextmanager
 def clusters(options: argparse.Namespace, folder: pathlib.Path) -> Iterator[dict[str, Quorate]]:
     """A cluster of the `new` binary and, with --before, one of the `old` binary."""
-    programs = {"new": options.quorate, "old": options.before}
     with contextlib.ExitStack() as stack:
-        yield {age: stack.enter_context(Quorate(program, folder / age)) for age, program in programs.items() if program}
+        yield {age: stack.enter_context(Quorate(program, folder / age)) for age, program in binaries(options).items()}
 
 
 @contextlib.contextmanager

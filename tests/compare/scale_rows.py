@@ -17,7 +17,7 @@ from etcd import Etcd
 from machine import Member, Run, longest_sync_s, restart_under_load_s, say
 from quorate import Quorate
 from report import mebibytes, medians, rate, seconds
-from runs import THROUGHPUT, alternate, clusters, put, stable_leader
+from runs import THROUGHPUT, alternate, binaries, clusters, put, stable_leader
 from scale_table import Results
 from shares import outside
 
@@ -192,7 +192,7 @@ def join_once(options: argparse.Namespace, program: pathlib.Path, loaded: pathli
 
 def join(options: argparse.Namespace, folder: pathlib.Path, results: Results) -> None:
     loaded = loaded_cluster(options, folder)
-    programs = {"new": options.quorate} | ({"old": options.before} if options.before else {})
+    programs = binaries(options)
     joins = [functools.partial(join_once, options, program, loaded, folder / "copy") for program in programs.values()]
     runs = alternate("join", options.join_rounds, *joins)
     if options.before:
