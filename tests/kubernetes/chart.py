@@ -53,11 +53,12 @@ def previous_manifests(world):
 
 
 def comparable(objects):
-    """Leaves out what has changed on purpose: the operator's permissions and liveness probe, and how a StatefulSet's Pods start and end."""
+    """Leaves out what has changed on purpose: the operator's permissions, and how a StatefulSet's Pods are started and replaced."""
     for (kind, _), found in objects.items():
         found.pop("rules", None)
         if kind == "Deployment":
-            found["spec"]["template"]["spec"]["containers"][0]["livenessProbe"].pop("failureThreshold", None)
+            # The previous chart did not set it.
+            found["spec"]["template"]["spec"]["containers"][0]["livenessProbe"].setdefault("failureThreshold", 6)
         if kind == "StatefulSet":
             found["spec"].pop("updateStrategy", None)
             pod = found["spec"]["template"]["spec"]
