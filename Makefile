@@ -175,7 +175,7 @@ setup-dist:
 	@tools/setup --dist
 
 dist: setup-dist
-	$(MAKE) -f tools/dist.mk dist OUT=$(DIST)
+	$(MAKE) -f tools/dist.mk dist OUT=$(DIST) DNF_SITE=
 
 dist-sign:
 	tools/release sign $(DIST) $(or $(SIGNING_KEY),$(error set SIGNING_KEY to the file of the SSH key that signs the checksums))

@@ -3,6 +3,8 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .NOTPARALLEL:
 .DELETE_ON_ERROR:
+# tools/package reads these, and build environments use the same names for other things.
+unexport DISTRIBUTION RELEASE
 
 HOST := $(shell uname -m)
 ARCHITECTURES ?= x86_64 aarch64
