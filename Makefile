@@ -481,7 +481,7 @@ drills: build build-all
 bench: setup
 	cargo bench --locked -p quorate-core -p quorate-ledger --benches
 
-compare: build-examples
+compare: build
 	tests/compare/run --quorate $(QUORATE)
 
 compare-rekor: build

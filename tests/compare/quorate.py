@@ -1,4 +1,4 @@
-"""Nodes of Quorate, and the echo that answers like one and does nothing."""
+"""A local cluster of Quorate nodes."""
 
 import contextlib
 import os
@@ -211,29 +211,6 @@ def temporary(program: pathlib.Path, **how: Any) -> Iterator[Quorate]:
             yield party
         finally:
             party.stop()
-
-
-class Echo:
-    """One process that answers commits with TLS and messages like a node's, and keeps nothing."""
-
-    def __init__(self, program: pathlib.Path, quorate: Quorate) -> None:
-        folder = quorate.folder / "cluster/node-1/tls"
-        (port,) = free_ports(1)
-        self.quorate, self.endpoint = quorate, f"https://127.0.0.1:{port}"
-        command = [program, f"127.0.0.1:{port}", folder / "server.crt", folder / "server.key"]
-        self.member = Member("echo", command, quorate.folder)
-        self.member.start()
-        try:
-            until(lambda: "listening" in self.member.said(), "the echo listens")
-        except BaseException:
-            self.stop()
-            raise
-
-    def load(self, options: Sequence[str], seconds: int) -> Run:
-        return self.quorate.load(options, seconds, endpoints=[self.endpoint])
-
-    def stop(self) -> None:
-        self.member.kill()
 
 
 def run_version(command: Sequence[str | pathlib.Path]) -> str:

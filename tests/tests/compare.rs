@@ -123,11 +123,9 @@ fn who_is_missing_is_named() {
         return;
     }
     let here = binary().display().to_string();
-    let (ended_well, said) = compare(&["--quorate", "no-such-quorate", "--echo", &here]);
+    let (ended_well, said) = compare(&["--quorate", "no-such-quorate"]);
     assert!(!ended_well && said.contains("no-such-quorate is missing: build it with"), "{said}");
-    let (ended_well, said) = compare(&["--quorate", &here, "--echo", "no-such-echo"]);
-    assert!(!ended_well && said.contains("no-such-echo is missing: build it with"), "{said}");
-    let (ended_well, said) = compare(&["--quorate", &here, "--echo", &here, "--etcd", "no-such-etcd"]);
+    let (ended_well, said) = compare(&["--quorate", &here, "--etcd", "no-such-etcd"]);
     assert!(
         !ended_well && said.contains("no-such-etcd is missing: there is nothing to compare with"),
         "{said}"
