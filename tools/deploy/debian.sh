@@ -43,7 +43,7 @@ debian_boot() {
       --bind "$work/machines" --bind "$work/roots" --bind "$work/machines/$name:/root"
   ) >"$tree.log" 2>&1 </dev/null &
   for _ in $(seq 600); do
-    grep -q 'Reached target.*Multi-User' "$tree.log" && { tr -d ' ' <"/proc/$!/task/$!/children" >"$tree.pid"; return; }
+    grep -qs 'Reached target.*Multi-User' "$tree.log" && { tr -d ' ' <"/proc/$!/task/$!/children" >"$tree.pid"; return; }
     kill -0 $! 2>/dev/null || break
     sleep 0.5
   done

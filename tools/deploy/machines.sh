@@ -92,7 +92,7 @@ machines_run() {
   if ! (cd "$home" && "${command[@]}") >"$block.out" 2>&1 </dev/null; then
     cat "$block.out"
     if [ "$machine_mode" = booted ]; then
-      journalctl --root "$work/roots/$name" --unit 'quorate*' --lines 20 --no-pager
+      journalctl --root "$work/roots/$name" --unit 'quorate*' --lines 20 --no-pager || true
     else
       tail -n 20 "$work"/machines/ledger-*/quorate.log
     fi
