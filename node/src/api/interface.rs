@@ -40,6 +40,7 @@ use crate::{
     host,
     membership::MembershipService,
     oidc::IssuerKeys,
+    sequencer::SubmitError,
     signer::Requirement,
     store::{
         faults::StoreFault,
@@ -183,12 +184,30 @@ impl Api {
     }
 
     /// Waits until the applied state includes everything that was acknowledged before the call, revocations too.
-    pub(super) async fn read_barrier(&self) -> Result<(), ReadError> {
+    pub(super) async fn read_barrier(&self) -> Result<(), Problem> {
         self.read_barrier_with(None).await.map(drop)
     }
 
     /// The same with a [`Preview`]. Returns the position that was waited for.
-    pub(super) async fn read_barrier_with(&self, preview: Option<Preview<'_>>) -> Result<LogId, ReadError> {
+    pub(super) async fn read_barrier_with(&self, preview: Option<Preview<'_>>) -> Result<LogId, Problem> {
+        let position = self.wait_for_leader_position(preview).await?;
+        // A new cluster has a leader shortly before it has its ledgers. Clients would take "not found" as final.
+        if self.is_bootstrapping() {
+            return Err(SubmitError::NotFounded.into());
+        }
+        Ok(position)
+    }
+
+    /// Whether this node has yet to apply the first transaction of a new cluster.
+    pub(super) fn is_bootstrapping(&self) -> bool {
+        self.view().cluster().registry.cosigners().is_none()
+    }
+
+    /// Waits until this node has applied what the leader had committed before the call.
+    pub(super) async fn wait_for_leader_position(
+        &self,
+        preview: Option<Preview<'_>>,
+    ) -> Result<LogId, ReadError> {
         // The coercion shortens the lifetime of the trait object to that of the call.
         let preview = preview.map(|preview| -> Preview<'_> { preview });
         let position = self.backend().read_barrier(preview).await?;

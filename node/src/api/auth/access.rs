@@ -204,8 +204,8 @@ impl Api {
                 tokio::time::sleep(ASK_EVERY.saturating_sub(clock.monotonic().saturating_sub(last))).await;
             }
             let began = clock.monotonic();
-            match self.read_barrier().await {
-                Ok(()) => *last = Some(began),
+            match self.wait_for_leader_position(None).await {
+                Ok(_) => *last = Some(began),
                 // Without a leader, what is known here stands.
                 Err(ReadError::Isolated(_) | ReadError::Stopped) => return,
                 Err(_) if clock.monotonic().saturating_sub(arrived) >= WAIT_FOR_LEADER => return,

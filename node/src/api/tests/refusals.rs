@@ -121,6 +121,27 @@ async fn without_a_leader_there_is_no_linearizable_read_but_a_stale_one() {
 }
 
 #[tokio::test]
+async fn a_new_cluster_asks_clients_to_retry_until_it_has_its_ledgers() {
+    let world = World::without_blocks(Limits::default());
+    let refusals = async || {
+        let list = tonic::Request::new(v1::ListLedgersRequest {});
+        [
+            world.api.get(get("_system", v1::ReadOptions::default())).await.err(),
+            world.api.get(get("default", v1::ReadOptions::default())).await.err(),
+            world.api.list_ledgers(list).await.err(),
+            world.commit(world.request(vec![put("a", "1")])).await.err(),
+        ]
+        .map(|refusal| refusal.as_ref().map(told))
+    };
+    let retry = [(); 4].map(|()| Some(expected(Reason::NotFounded, "")));
+    assert_eq!(refusals().await, retry);
+    world.apply_genesis();
+    assert_eq!(refusals().await, retry);
+    world.apply_first_transaction().await;
+    assert_eq!(refusals().await, [None, None, None, None]);
+}
+
+#[tokio::test]
 async fn more_calls_than_may_be_are_refused_at_once() {
     let world = World::with(Limits { calls: 1, ..Limits::default() }).await;
     let permit = world.api.0.calls.take(&Holder::Unbound, 1).unwrap();

@@ -136,7 +136,7 @@ impl Backend for Fake {
         for request in std::mem::take(&mut *self.missed.lock().unwrap()) {
             self.block(vec![request]);
         }
-        let position = self.state.view().applied().last.unwrap();
+        let position = self.state.view().applied().last.unwrap_or(LogId { term: 0, index: 0 });
         for request in std::mem::take(&mut *self.concurrent.lock().unwrap()) {
             self.block(vec![request]);
         }
@@ -292,6 +292,14 @@ impl World {
     }
 
     pub(super) async fn with(limits: Limits) -> Self {
+        let world = Self::without_blocks(limits);
+        world.apply_genesis();
+        world.apply_first_transaction().await;
+        world
+    }
+
+    /// A new cluster that has only elected its leader.
+    pub(super) fn without_blocks(limits: Limits) -> Self {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("state");
         let identity = Identity { cluster_id: *CLUSTER.as_bytes(), node_id: 1 };
@@ -339,15 +347,16 @@ impl World {
             load: Load::new(move || counter.load(Ordering::Relaxed)),
         });
         let requests = AtomicU64::new(0);
-        let world = Self { api, fake, hand, clock, health, disk, written, requests, _home: home };
-        world.found().await;
-        world
+        Self { api, fake, hand, clock, health, disk, written, requests, _home: home }
     }
 
-    async fn found(&self) {
+    pub(super) fn apply_genesis(&self) {
         let cluster_id = Bytes::copy_from_slice(CLUSTER.as_bytes());
         let genesis = Genesis { cluster_id, cluster_name: origin().name().to_owned() };
         self.fake.apply(&Block { time: START, requests: Vec::new(), genesis: Some(genesis) });
+    }
+
+    pub(super) async fn apply_first_transaction(&self) {
         let record = |(key, node): (&CosignerKey, u8)| {
             let block = BlockKey::from_seed(&[node + 100; 32]);
             let statement = NodeStatement {

@@ -96,7 +96,7 @@ impl Api {
         self.check_not_dropped(&checked.ledger)?;
         self.check_duty_to_sign(&checked.ledger, caller)?;
         self.check_cosigners(&checked.need, "min_cosigners")?;
-        if checked.trusted > TreeSize::ZERO {
+        if checked.trusted > TreeSize::ZERO || self.is_bootstrapping() {
             self.find(&checked.ledger, |ledger| check_size(ledger, checked.trusted, "trusted_size")).await?;
         }
         self.check_space()?;
