@@ -4,7 +4,10 @@ use std::path::Path;
 
 use quorate_archive::{Archive, ArchivedLedger, Block, Transaction};
 use quorate_core::answer::KeyRange;
-use quorate_core::{hardening::HARDENING_KEY, name::LedgerName, policy::Policy, position::Micros};
+use quorate_core::{
+    access::LEDGER_PREFIX, entry::Operation, hardening::HARDENING_KEY, name::LedgerName, policy::Policy,
+    position::Micros,
+};
 use quorate_ledger::{
     effects::{Content, TransactionRecord},
     replay::{StoredBlock, StoredTransaction},
@@ -48,6 +51,15 @@ pub fn restore(
 ) -> Result<Restored, ContinueError> {
     archive.certify(policy)?;
     let manifest = archive.manifest();
+    let system = SystemHistory::read(archive)?;
+    // Renewals would count as inherited history, so the cut-off time would hide from administrators how much may be lost.
+    if system.ends_with_renewal {
+        return Err(ContinueError::Plan(format!(
+            "this backup of {} ends before that cluster had finished its own restore or recovery, so it has no new write: use a \
+             later backup, or the source that the cluster was created from",
+            manifest.cluster
+        )));
+    }
     let ledger_file = |ledger: &ArchivedLedger| ContinuedLedgerFile {
         name: ledger.name.to_string(),
         size: ledger.checkpoint().size.get(),
@@ -59,7 +71,7 @@ pub fn restore(
         ledgers: manifest.ledgers.iter().map(ledger_file).collect(),
     };
     let mut made = None;
-    let cluster = make(plan, out, now, continues, is_hardened(archive)?, |cluster, path, identity| {
+    let cluster = make(plan, out, now, continues, system.is_hardened, |cluster, path, identity| {
         StateStore::import::<ContinueError>(path, identity, &options(), |importer| {
             for ledger in &manifest.ledgers {
                 fill(archive, ledger, importer, &mut progress)?;
@@ -75,17 +87,30 @@ pub fn restore(
 
 const RESTORED: &str = "restored";
 
-/// Whether the history is hardened. The new cluster's files depend on this, and are created before the history is imported.
-fn is_hardened(archive: &Archive) -> Result<bool, ContinueError> {
-    let mut is_hardened = false;
-    if let Some(system) = archive.manifest().ledger(&LedgerName::system()) {
+/// What has to be known about `_system` before the new cluster's files are created and the history is imported.
+#[derive(Default)]
+struct SystemHistory {
+    is_hardened: bool,
+    /// Whether the last transaction is a [renewal](quorate_ledger::renewal). Nothing else writes only existing ledger records.
+    ends_with_renewal: bool,
+}
+
+impl SystemHistory {
+    fn read(archive: &Archive) -> Result<Self, ContinueError> {
+        let mut history = Self::default();
+        let Some(system) = archive.manifest().ledger(&LedgerName::system()) else { return Ok(history) };
+        let replaces_ledger_record = |operation: &Operation| {
+            operation.key.starts_with(LEDGER_PREFIX) && operation.prev_index.is_some()
+        };
         archive.walk(system, |block| {
-            let mut operations = block.transactions().iter().flat_map(Transaction::operations);
-            is_hardened |= operations.any(|operation| operation.key == HARDENING_KEY);
+            for operations in block.transactions().iter().map(Transaction::operations) {
+                history.is_hardened |= operations.iter().any(|operation| operation.key == HARDENING_KEY);
+                history.ends_with_renewal = operations.iter().all(replaces_ledger_record);
+            }
             Ok::<(), ContinueError>(())
         })?;
+        Ok(history)
     }
-    Ok(is_hardened)
 }
 
 /// Imports a ledger: every block, and then the check of its root against the checkpoint.
@@ -175,4 +200,46 @@ pub(super) fn next_number(view: &ReadView) -> Result<u64, StoreFault> {
         count = count.saturating_add(1);
     }
     Ok(count)
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_fixtures::archive::Cluster;
+    use quorate_model::put;
+
+    use super::*;
+    use crate::{config::cluster::SettingsFile, setup::provision::NodePlan};
+
+    /// Restores a backup whose `_system` ends with these transactions, each a list of keys and values.
+    fn restore_ending_with(transactions: &[&[(&str, &[u8])]]) -> Result<Restored, ContinueError> {
+        let mut cluster = Cluster::new(1);
+        for writes in transactions {
+            cluster.ledgers[0].next_block(&[writes.iter().map(|(key, value)| put(*key, *value)).collect()]);
+        }
+        let home = tempfile::tempdir().unwrap();
+        cluster.backup(&home.path().join("backup")).unwrap();
+        let archive = Archive::open(&home.path().join("backup")).unwrap();
+        let (host, listen) = ("localhost".to_owned(), [127, 0, 0, 1].into());
+        let plan = Plan {
+            name: "test".to_owned(),
+            nodes: vec![NodePlan { id: 1, host, listen, client_port: 1, peer_port: 2, http_port: 3 }],
+            data_dir: "data".into(),
+            settings: SettingsFile::default(),
+            open: true,
+        };
+        let now = Micros::new(1_800_000_000_000_000);
+        restore(&archive, &cluster.policy(), &plan, &home.path().join("new"), now, drop)
+    }
+
+    #[test]
+    fn a_backup_that_ends_with_a_renewal_is_refused() {
+        let renewal = [("ledgers/default", &b"\x0a\x07default"[..])];
+        let refusal = restore_ending_with(&[&renewal]).unwrap_err().to_string();
+        assert!(refusal.contains("use a later backup"), "{refusal}");
+
+        let cosigners = [("cosigners", &[0x08, 2][..])];
+        restore_ending_with(&[&renewal, &cosigners]).unwrap();
+        // The first transaction of a smaller cluster replaces the records itself.
+        restore_ending_with(&[&[cosigners[0], renewal[0]]]).unwrap();
+    }
 }
