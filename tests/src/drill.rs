@@ -3,7 +3,7 @@
 //! Blocks that begin with ` ```sh ` hold commands, and those with ` ```text ` output. A word after `sh` says who runs the commands,
 //! or when.
 
-use std::{fs, os::unix::fs::PermissionsExt as _, path::PathBuf, process::Command, time::Duration};
+use std::{fs, path::PathBuf, process::Command, time::Duration};
 
 use crate::{
     cluster::{Cluster, binary},
@@ -100,9 +100,11 @@ impl Drill {
     /// # Panics
     /// If the folder cannot be written to.
     pub fn program(&self, line: &str) {
-        let at = self.bin.join("quorate");
-        fs::write(&at, format!("#!/bin/sh\n{line}\n")).expect("a file");
-        fs::set_permissions(&at, fs::Permissions::from_mode(0o755)).expect("a program");
+        // If this process opened the file, a child that another test forks could still have it open when it is run (ETXTBSY).
+        let write = "printf '#!/bin/sh\\n%s\\n' \"$0\" >quorate && chmod 755 quorate";
+        let written =
+            process::output(Command::new("/bin/sh").args(["-c", write, line]).current_dir(&self.bin), LIMIT);
+        assert!(written.status.success(), "{written:?}");
     }
 
     /// Runs a line.

@@ -10,6 +10,8 @@ use quorate_tests::{
     http,
     shell::operate,
 };
+use rand::{RngCore as _, SeedableRng as _};
+use rand_chacha::ChaCha8Rng;
 
 /// Writes while the node is away.
 const WRITES: u64 = 4_000;
@@ -176,6 +178,10 @@ async fn a_snapshot_goes_on_where_it_was_cut_whoever_is_killed() {
     let leader = cluster.leader(&client).await;
     let away = leader % 3 + 1;
     cluster.kill(away);
+    // The other values compress well, and what they leave depends on how the writers happen to share blocks.
+    let mut incompressible = vec![0; 1 << 20];
+    ChaCha8Rng::seed_from_u64(1).fill_bytes(&mut incompressible);
+    client.ledger("default").commit(Transaction::new().put("large", incompressible)).await.unwrap();
     write(&client, "while away", WRITES).await;
     cluster.start_node(away);
     let total = wait_received(&cluster, away, 400_000).await;
