@@ -14,6 +14,7 @@ use quorate_ledger::error::StateTreeError;
 use quorate_ledger::state_tree::{LeafReader, StateTrees};
 use quorate_ledger::view::LedgerId;
 use redb::{ReadableTable as _, Table, WriteTransaction};
+use tokio::sync::watch;
 
 use crate::finding::Finding;
 use crate::rules::{BlockError, Changes, Entry, Newest, PriorState, check_frame, judge, size_after};
@@ -66,6 +67,8 @@ pub struct Auditor {
     tree: Frontier,
     roots: VecDeque<(TreeSize, Hash)>,
     operations: u64,
+    /// The last field, so that it is dropped after the store has closed its file.
+    alive: watch::Sender<()>,
 }
 
 impl Auditor {
@@ -87,7 +90,14 @@ impl Auditor {
         let opened = state_trees.open(LEDGER, &position.state_root, buckets);
         opened.map_err(|error| store.damaged(format!("its state tree: {error}")))?;
         let (tree, roots) = (position.tree.clone(), VecDeque::new());
-        Ok(Self { store, state_trees, position, open: Vec::new(), tree, roots, operations: 0 })
+        let alive = watch::Sender::new(());
+        Ok(Self { store, state_trees, position, open: Vec::new(), tree, roots, operations: 0, alive })
+    }
+
+    /// Completes when this auditor has been dropped, and its file can be opened again.
+    pub(crate) fn closed(&self) -> impl Future<Output = ()> + use<> {
+        let mut alive = self.alive.subscribe();
+        async move { while alive.changed().await.is_ok() {} }
     }
 
     #[must_use]

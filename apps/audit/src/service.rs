@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::TryStreamExt as _;
+use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use quorate_client::files::{FileError, create_directory};
 use quorate_client::{Client, Error, Ledger, LogIndex, Policy};
@@ -211,9 +212,10 @@ impl Service {
     /// Audits until the future is dropped. With [`ServiceConfig::once`], it returns the ledgers sorted by name.
     ///
     /// # Errors
-    /// The first failure in any ledger stops all audits.
+    /// The first failure in any ledger stops all audits. Their files are closed before this returns.
     pub async fn run(self, report: impl Fn(Event<'_>)) -> Result<Vec<AuditedLedger>, ServiceError> {
         let Self { config, signatures, audits, witness } = self;
+        let closed = join_all(audits.iter().map(|audit| audit.auditor.closed()));
         let audits: FuturesUnordered<_> =
             audits.into_iter().map(|audit| audit.run(&config, &signatures, &report)).collect();
         let witnessing = async {
@@ -222,10 +224,13 @@ impl Service {
                 None => std::future::pending().await,
             }
         };
-        let mut done = tokio::select! {
-            () = witnessing => return Err(ServiceError::WitnessStopped),
-            done = audits.try_collect::<Vec<_>>() => done?,
+        let result = tokio::select! {
+            () = witnessing => Err(ServiceError::WitnessStopped),
+            done = audits.try_collect::<Vec<_>>() => done,
         };
+        // A cancelled audit may still be recomputing on a blocking thread, which holds the lock on its file.
+        closed.await;
+        let mut done = result?;
         done.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(done)
     }
