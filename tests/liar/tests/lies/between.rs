@@ -113,19 +113,24 @@ impl Scene {
     }
 
     /// An operator sees that there is evidence, as docs/operations/runbook/kept-evidence.md says.
+    ///
+    /// The number of files depends on the election after the conviction. If the follower wins it, it commits the altered block,
+    /// and also keeps evidence that the roots differ.
     fn says_what_to_do(&self) {
         let shell = Shell::of(&self.stage.cluster);
         let status = shell.run(["status"]);
-        assert!(status.stdout.contains("keeps evidence that a node lied (1 in "), "{}", status.stdout);
+        assert!(status.stdout.contains("keeps evidence that a node lied ("), "{}", status.stdout);
         assert!(status.stdout.contains("quorate evidence verify FILE"), "{}", status.stdout);
         let doctor = shell.run(["doctor"]);
         assert!(doctor.stdout.contains("kept-evidence.md"), "{}", doctor.stdout);
         let ready = http::get(self.stage.cluster.nodes[&FOLLOWER].http, "/readyz").unwrap();
         let ready = String::from_utf8_lossy(&ready.body).into_owned();
-        assert!(ready.contains("it keeps evidence that a node lied: 1 file in "), "{ready}");
+        let reports = |files| ready.contains(&format!("it keeps evidence that a node lied: {files} in "));
+        assert!(reports("1 file") || reports("2 files"), "{ready}");
         let metrics = http::get(self.stage.cluster.nodes[&FOLLOWER].http, "/metrics").unwrap();
         let metrics = String::from_utf8_lossy(&metrics.body).into_owned();
-        assert!(metrics.contains("quorate_evidence_files 1"), "{metrics}");
+        let files = metrics.lines().find_map(|line| line.strip_prefix("quorate_evidence_files "));
+        assert!(matches!(files, Some("1" | "2")), "{metrics}");
     }
 
     /// The block keys of the nodes that may have led.
