@@ -119,7 +119,8 @@ impl Scene {
     fn says_what_to_do(&self) {
         let shell = Shell::of(&self.stage.cluster);
         let status = shell.run(["status"]);
-        assert!(status.stdout.contains("keeps evidence that a node lied ("), "{}", status.stdout);
+        let counts = |files| status.stdout.contains(&format!("keeps evidence that a node lied ({files} in "));
+        assert!(counts(1) || counts(2), "{}", status.stdout);
         assert!(status.stdout.contains("quorate evidence verify FILE"), "{}", status.stdout);
         let doctor = shell.run(["doctor"]);
         assert!(doctor.stdout.contains("kept-evidence.md"), "{}", doctor.stdout);
