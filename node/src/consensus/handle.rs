@@ -207,7 +207,7 @@ impl Consensus {
         let appends = raft_log.appends.clone();
         let raft = Raft::new(config.node_id, raft_config, outbound.clone(), raft_log, machine).await;
         let raft = raft.map_err(|e| StartError::Recovery(fault.or(&e)))?;
-        let (status, stopped, follow) = status::follow(&raft, fault, condition.clone(), appends);
+        let (status, stopped, follow) = status::follow(&raft, &log, fault, condition.clone(), appends);
         let failover = failover::start(config, &raft, &outbound, &condition);
         let (leader_reads, lead) = ReadRounds::of_leader(&raft);
         let (member_reads, read) = ReadRounds::of_member(config.node_id, &raft, &leader_reads, &outbound);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use openraft::{ServerState, async_runtime::watch::WatchReceiver, errors::Fatal};
 use tokio::{sync::watch, task::JoinHandle, time::MissedTickBehavior};
 
-use crate::store::log::LogId;
+use crate::store::log::{LogId, LogStore};
 
 use super::{
     commit_reports::CommitReports,
@@ -150,17 +150,25 @@ fn look(
     (silence > condition.isolated_after).then(|| Isolation::of(metrics.id, leads, membership))
 }
 
-/// Waits until this node has applied what was committed when it first heard from a leader. Returns `false` if consensus stops first.
-async fn recover(raft: &Raft, commits: &CommitReports) -> bool {
-    if raft.wait_for_recovery(None).await.is_err() {
+/// Waits until a leader has committed or replaced the log that this node started with, which ended at `last_at_start`, and this node has
+/// applied what was committed by then. Returns `false` if consensus stops first.
+async fn recover(raft: &Raft, last_at_start: Option<LogId>, commits: &CommitReports) -> bool {
+    // openraft's `wait_for_recovery` waits for the present end of the log, which the commit position may never reach under steady load.
+    let is_settled = |metrics: &Metrics| {
+        let last = metrics.last_log_index.min(last_at_start.map(|id| id.index));
+        metrics.cluster_committed.as_ref().is_some_and(|committed| Some(committed.index) >= last)
+    };
+    let Ok(settled) = raft.wait(None).metrics(is_settled, "a commit of the recovered log").await else {
         return false;
-    }
+    };
+    let committed = settled.cluster_committed.as_ref().map(from_raft_id);
     // Raft knows only of the committed entries that have arrived.
     let target = commits.reported();
     let has_caught_up = |metrics: &Metrics| {
         // The report may be false, so a later leader can lower the target.
         let target = commits.reported().min(target).or(target);
-        metrics.state == ServerState::Leader || metrics.last_applied.as_ref().map(from_raft_id) >= target
+        let applied = metrics.last_applied.as_ref().map(from_raft_id);
+        applied >= committed && (metrics.state == ServerState::Leader || applied >= target)
     };
     raft.wait(None).metrics(has_caught_up, "the reported commit position").await.is_ok()
 }
@@ -169,6 +177,7 @@ async fn recover(raft: &Raft, commits: &CommitReports) -> bool {
 /// when consensus does.
 pub(crate) fn follow(
     raft: &Raft,
+    log: &LogStore,
     own: OwnFault,
     condition: Condition,
     appends: Appends,
@@ -178,9 +187,9 @@ pub(crate) fn follow(
     update(&mut first, &metrics.borrow_watched(), &own);
     let (stop, stopped) = watch::channel(first.role == Role::Stopped);
     let (sender, receiver) = watch::channel(first);
-    let raft = raft.clone();
+    let (raft, last_at_start) = (raft.clone(), log.bounds().last);
     let task = tokio::spawn(async move {
-        let recovered = recover(&raft, &condition.commits);
+        let recovered = recover(&raft, last_at_start, &condition.commits);
         tokio::pin!(recovered);
         let mut waiting = true;
         let mut delays = DelayWatch::new(condition.longest_delay.clone(), appends);

@@ -222,6 +222,23 @@ async fn a_restarted_follower_has_not_recovered_until_it_reaches_the_reported_co
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restarted_follower_recovers_although_its_newest_entry_is_never_committed() {
+    let (mut cluster, node, leader, term) = follower().await;
+    cluster.isolate(node);
+    cluster.kill(node).await;
+    cluster.restart(node).await;
+    let consensus = &cluster.node(node).consensus;
+    let last = consensus.log().bounds().last.unwrap();
+    let ids = [1, 2].map(|offset| LogId { term, index: last.index + offset });
+    // Under steady load, each request brings a new entry and commits only earlier ones.
+    for (prev, id) in [(last, ids[0]), (ids[0], ids[1])] {
+        let entries = vec![block(id.term, id.index, b"new")];
+        append(consensus, leader, entries_of((leader, term), node, prev, entries, Some(prev))).await.unwrap();
+    }
+    eventually("recovery", || consensus.status().borrow().recovered.then_some(())).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_entry_that_contradicts_a_committed_one_is_refused() {
     let (cluster, node, leader, term) = follower().await;
     let consensus = &cluster.node(node).consensus;
