@@ -250,8 +250,13 @@ impl Cluster {
     /// Waits until one node is ready.
     pub fn wait_node_ready(&self, id: u64) {
         let start = now();
-        while !http::get(self.nodes[&id].http, "/readyz").is_ok_and(|answer| answer.status == 200) {
-            assert!(now() - start < READY_IN, "node {id} is not ready after {READY_IN:?}:\n{}", self.log(id));
+        loop {
+            let reason = match http::get(self.nodes[&id].http, "/readyz") {
+                Ok(answer) if answer.status == 200 => return,
+                Ok(answer) => String::from_utf8_lossy(&answer.body).into_owned(),
+                Err(error) => error.to_string(),
+            };
+            assert!(now() - start < READY_IN, "node {id} is not ready after {READY_IN:?}: {reason}");
             std::thread::sleep(Duration::from_millis(50));
         }
     }
@@ -325,7 +330,11 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         for id in self.nodes.keys().copied().collect::<Vec<_>>() {
             if std::thread::panicking() {
-                eprintln!("node {id}:\n{}", self.log(id));
+                // A node that a signal has killed leaves no trace in its log.
+                let process = self.nodes.get_mut(&id).and_then(|node| node.process.as_mut());
+                let status = process.and_then(|process| process.try_wait().ok().flatten());
+                let status = status.map(|status| format!(" ({status})")).unwrap_or_default();
+                eprintln!("node {id}{status}:\n{}", self.log(id));
             }
             self.kill(id);
         }
