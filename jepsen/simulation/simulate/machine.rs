@@ -25,6 +25,7 @@ use crate::{
 };
 
 const CLIENT_PORT: u16 = 7_000;
+pub(crate) const HTTP_PORT: u16 = 80;
 /// `limits.message_bytes`: small, so that a transaction at the limit is cheap.
 pub(crate) const MESSAGE_BYTES: usize = 1 << 20;
 
@@ -45,7 +46,7 @@ pub(crate) fn plan(machine: u64, id: u64) -> NodePlan {
         listen: Ipv4Addr::UNSPECIFIED.into(),
         client_port: CLIENT_PORT,
         peer_port,
-        http_port: 80,
+        http_port: HTTP_PORT,
     }
 }
 

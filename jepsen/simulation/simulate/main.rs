@@ -6,6 +6,7 @@
 //! machine, observer    a node, and what is seen of it
 //! world                a cluster; time passes, and the invariants are checked
 //! nemesis, operator    faults, and changes of members
+//! readiness            every node is ready again after a fault
 //! testbed              the cluster as the liveness scenarios see it
 //! trial                one seed
 //! ```
@@ -18,6 +19,7 @@ mod machine;
 mod nemesis;
 mod observer;
 mod operator;
+mod readiness;
 mod testbed;
 mod trial;
 mod world;

@@ -25,7 +25,7 @@ use turmoil::Result;
 
 use crate::{
     kernel::{self, one_in, random},
-    nemesis,
+    nemesis, readiness,
     world::World,
 };
 
@@ -73,6 +73,7 @@ pub(crate) fn run(seed: u64, length: Duration, only: &[Kind], folder: &Path) -> 
         } else {
             nemesis::take(world, &client, &clients, &step)?;
         }
+        readiness::wait_for_all(world)?;
         let again = request.map(|request| commit(world, &client, request)).transpose()?;
         if again != first {
             return Err(format!("a known request's answer never changes: {first:?}, then {again:?}").into());
