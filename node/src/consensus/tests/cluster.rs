@@ -333,6 +333,8 @@ async fn a_leader_that_is_cut_off_neither_acknowledges_nor_answers_reads() {
 async fn a_node_that_is_cut_off_knows_it_and_refuses_reads_until_it_is_back() {
     let cluster = Cluster::start(3, quick).await;
     cluster.write("before", 1).await;
+    // A follower that is cut off before it has the membership cannot name the others.
+    cluster.settled(1).await;
     for leads in [false, true] {
         let (leader, _) = cluster.leader().await;
         let node = if leads { leader } else { leader % 3 + 1 };
