@@ -320,7 +320,7 @@ impl Error {
         self.is_rejection(MISSING_FROM_ARCHIVE)
     }
 
-    /// Whether a write was denied because it needs the right to replace or unseal, which the role `builder` lacks.
+    /// Whether a write was denied because it needs the right to replace, to approve or to lift, which the caller's roles lack.
     #[must_use]
     pub fn is_sealed(&self) -> bool {
         self.denial() == Some(SEALED)

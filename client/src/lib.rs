@@ -168,6 +168,7 @@ pub use quorate_core::{
     entry::{CommitLeaf, OpKind},
     evidence::Evidence,
     hash::Hash,
+    mark::{Authority, Mark},
     name::ClusterOrigin,
     note::SignedNote,
     policy::{CertifiedCheckpoint, Policy},

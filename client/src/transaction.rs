@@ -8,6 +8,7 @@ use prost::Message as _;
 use quorate_core::answer::SentOperation;
 use quorate_core::authorship::WriteDigest;
 use quorate_core::entry::{MAX_IDEMPOTENCY_KEY, MAX_KEY_LEN, MAX_OPS, Salt};
+use quorate_core::mark::Mark;
 use quorate_core::position::{Micros, Revision};
 use quorate_core::precondition::Precondition;
 use quorate_core::seal::{AMENDMENT, seal_key};
@@ -19,6 +20,8 @@ use crate::random;
 /// The name of the entry in [`PutOptions::attributes`] that stands for the mark of an amendment, and is not sent as an attribute. A
 /// new field would break the callers that construct the options with a struct expression.
 const AMENDMENT_ATTRIBUTE: &str = "\0amendment";
+/// The names of the entries that stand for a [`Mark`] in the same way.
+const MARK_ATTRIBUTES: [(Mark, &str); 2] = [(Mark::Approval, "\0approval"), (Mark::Lift, "\0lift")];
 
 /// Writes to keys of one ledger that are executed together or not at all. Committed by
 /// [`Ledger::commit`](crate::Ledger::commit).
@@ -96,7 +99,7 @@ impl Transaction {
         self.put(seal_key(key.as_ref()), Bytes::new())
     }
 
-    /// Deletes the seal of a key. As with any delete, the transaction is rejected if the seal does not exist.
+    /// Deletes the seal of a key, which requires the role `notary`. As with any delete, the transaction is rejected if the seal does not exist.
     pub fn unseal(self, key: impl AsRef<[u8]>) -> Self {
         self.delete(seal_key(key.as_ref()))
     }
@@ -274,6 +277,15 @@ impl PutOptions {
         if self.is_amendment() { self } else { self.attribute(AMENDMENT_ATTRIBUTE, "") }
     }
 
+    /// [Marks](quorate_core::mark) the put, replacing any earlier mark. An approval requires the role `builder` or `notary`, and a lift
+    /// the role `notary`; otherwise the commit fails with [`Error::is_sealed`].
+    pub fn mark(mut self, mark: Mark) -> Self {
+        self.attributes.retain(|(name, _)| mark_named(name).is_none());
+        let entry = MARK_ATTRIBUTES.into_iter().filter(|(own, _)| *own == mark);
+        self.attributes.extend(entry.map(|(_, name)| (name.to_owned(), String::new())));
+        self
+    }
+
     fn is_amendment(&self) -> bool {
         self.attributes.iter().any(|(name, _)| name == AMENDMENT_ATTRIBUTE)
     }
@@ -282,17 +294,28 @@ impl PutOptions {
     pub(crate) fn encoded(&self) -> Vec<u8> {
         let attribute =
             |(name, value): &(String, String)| v1::Attribute { name: name.clone(), value: value.clone() };
-        let named = self.attributes.iter().filter(|(name, _)| name != AMENDMENT_ATTRIBUTE);
+        let named = self
+            .attributes
+            .iter()
+            .filter(|(name, _)| name != AMENDMENT_ATTRIBUTE && mark_named(name).is_none());
         let message = v1::ValueAttributes {
             content_type: self.content_type.clone().unwrap_or_default(),
             attributes: named.map(attribute).collect(),
         };
         let mut encoded = message.encode_to_vec();
+        if let Some(mark) = self.attributes.iter().find_map(|(name, _)| mark_named(name)) {
+            encoded.extend_from_slice(&mark.bytes());
+        }
         if self.is_amendment() {
             encoded.extend_from_slice(&AMENDMENT);
         }
         encoded
     }
+}
+
+/// The mark that an entry of [`PutOptions::attributes`] with this name stands for.
+fn mark_named(name: &str) -> Option<Mark> {
+    MARK_ATTRIBUTES.into_iter().find_map(|(mark, own)| (own == name).then_some(mark))
 }
 
 impl Write {

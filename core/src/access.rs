@@ -59,8 +59,13 @@ pub enum Right {
     Operate,
     /// To change who may do what.
     Administer,
-    /// To make any put or delete, including those of seals and privileged keys. Every role that has it also has `Write`.
+    /// To replace and delete values, and to add seals. Every role that has it also has `Write`.
     Replace,
+    /// To confer trust, by [marking](crate::mark) a put as an approval.
+    Approve,
+    /// To lift a refusal: to [mark](crate::mark) a put as a lift, remove seals, and write privileged keys. Every role that has it also
+    /// has `Approve` and `Replace`.
+    Lift,
 }
 
 /// What a principal is to a ledger, or to the cluster.
@@ -75,9 +80,9 @@ pub enum Role {
     Auditor = 2,
     /// Reads everything.
     Reader = 3,
-    /// Writes, and reads its own transactions.
+    /// Writes ordinary data, and reads its own transactions. Cannot approve or lift.
     Writer = 4,
-    /// Reads and writes, as notarizing and authenticating need it.
+    /// Reads, writes, approves, and lifts refusals.
     Notary = 5,
     /// Destroys values.
     Eraser = 6,
@@ -85,7 +90,7 @@ pub enum Role {
     Operator = 7,
     /// Does everything, and decides who else may do what.
     Administrator = 8,
-    /// Reads, creates keys, and amends those that are not [sealed](crate::seal). Cannot replace or delete values.
+    /// Reads, approves, creates keys, and amends those that are not [sealed](crate::seal). Cannot replace or delete values, or lift.
     Builder = 9,
 }
 
@@ -130,10 +135,10 @@ impl Role {
             Self::Auditor => matches!(right, Right::Prove | Right::Log),
             Self::Reader => matches!(right, Right::Prove | Right::Log | Right::Read),
             Self::Writer => matches!(right, Right::Prove | Right::Write | Right::Replace),
-            Self::Builder => matches!(right, Right::Prove | Right::Log | Right::Read | Right::Write),
-            Self::Notary => {
-                matches!(right, Right::Prove | Right::Log | Right::Read | Right::Write | Right::Replace)
+            Self::Builder => {
+                matches!(right, Right::Prove | Right::Log | Right::Read | Right::Write | Right::Approve)
             }
+            Self::Notary => Self::Builder.allows(right) || matches!(right, Right::Replace | Right::Lift),
             Self::Eraser => matches!(right, Right::Prove | Right::Erase),
             Self::Operator => matches!(right, Right::Prove | Right::Operate),
             Self::Administrator => true,

@@ -47,6 +47,7 @@ pub mod hash;
 pub mod key;
 pub mod lineage;
 pub mod login;
+pub mod mark;
 pub mod name;
 pub mod nodes;
 pub mod note;

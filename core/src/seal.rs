@@ -13,7 +13,7 @@ use crate::{
 
 /// The prefix of a seal's key. The key that it seals follows.
 pub const SEAL_PREFIX: &str = "_seal/";
-/// The prefix of the keys for which every write, including the first, needs the right to replace.
+/// The prefix of the keys for which every write, including the first, needs [`Right::Lift`].
 pub const PRIVILEGED_PREFIX: &str = "_privileged/";
 /// The end of an amendment's encoded attributes: Protocol Buffers field 15 with the value `true`.
 pub const AMENDMENT: [u8; 2] = [0x78, 0x01];
@@ -108,16 +108,16 @@ impl Change {
     }
 }
 
-/// Why a write needs [`Right::Replace`], which its author lacks.
+/// Why a write needs [`Right::Replace`], [`Right::Approve`] or [`Right::Lift`], which its author lacks.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum SealError {
     #[error(
-        "key \"{key}\" is sealed, for example because its artifact is untrusted: changing it requires the role notary or writer"
+        "key \"{key}\" is sealed, for example because its artifact is untrusted: changing it requires the role notary"
     )]
     Sealed { key: String },
-    #[error("key \"{key}\" is a seal or a privileged key: changing it requires the role notary or writer")]
+    #[error("key \"{key}\" is a seal or a privileged key: changing it requires the role notary")]
     Reserved { key: String },
     #[error("deleting key \"{key}\" or giving it an expiry requires the role notary or writer")]
     Removal { key: String },
@@ -126,4 +126,12 @@ pub enum SealError {
          artifact again, upgrade the client to the release of the cluster; other applications must mark the put as an amendment"
     )]
     AmendmentRequired { key: String },
+    #[error("the put of key \"{key}\" is marked as an approval, which requires the role builder or notary")]
+    ApprovalMark { key: String },
+    #[error("the put of key \"{key}\" lifts a refusal, which requires the role notary")]
+    LiftMark { key: String },
+    #[error("key \"{key}\" is privileged: changing it requires the role notary")]
+    Privileged { key: String },
+    #[error("key \"{key}\" is a seal: deleting it or giving it an expiry requires the role notary")]
+    Unsealing { key: String },
 }

@@ -91,7 +91,7 @@ pub enum Denial {
     /// The principal has no grant that covers it.
     #[error("{principal} may not {what}")]
     NotGranted { principal: String, what: String },
-    /// The principal may write, but not replace.
+    /// The principal may write, but lacks the right to replace, approve or lift that this write needs.
     #[error("{principal} may not make this write: {why}")]
     Seal { principal: String, why: SealError },
     #[error(

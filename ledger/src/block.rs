@@ -55,7 +55,7 @@ pub struct Request {
     /// The bytes of a `TransactionMeta` message, verbatim.
     #[prost(bytes = "bytes", tag = "5")]
     pub meta: Bytes,
-    /// 16 bytes, drawn by the proposer.
+    /// 16 bytes, drawn by the proposer. For a client's transaction, they end with a [stamp](crate::marks).
     #[prost(bytes = "bytes", tag = "6")]
     pub meta_salt: Bytes,
     /// All must hold. In the client's order.

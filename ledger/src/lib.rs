@@ -25,6 +25,7 @@ mod judge;
 mod keys;
 pub mod lanes;
 pub mod log_hashes;
+pub mod marks;
 mod open_ledger;
 pub mod outcome;
 pub mod registry;

@@ -105,6 +105,7 @@ mod tests {
             not_after: Micros::new(0),
             request_id: Hash::new([0; 32]),
             author: None,
+            unmarked_authority: None,
             op_count,
             operations: vec![put; known.into()],
         }

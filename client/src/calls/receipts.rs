@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use quorate_core::answer::{Proven, Reading, TransactionProof};
 use quorate_core::authorship::Signer;
+use quorate_core::mark::Authority;
 use quorate_core::position::LogIndex;
 use quorate_core::receipt::Receipt;
 use quorate_proto::v1;
@@ -42,6 +43,23 @@ impl Ledger {
         let record = verify::transaction_record(&proven, proof.index);
         let record = record.map_err(|error| Error::untrusted(&"the answer".into(), error))?;
         Ok((record, Receipt::of_transaction(accepted.checkpoint.certified.note().clone(), &proof)))
+    }
+
+    /// Reads the author of the transaction at a log index, and the authority of its puts that have no [mark](quorate_core::mark).
+    /// No values are read.
+    ///
+    /// # Errors
+    /// As [`Ledger::transaction`]; [`Error::Untrusted`] if the replica withholds the metadata.
+    pub async fn provenance(&self, index: LogIndex) -> Result<(Option<String>, Authority), Error> {
+        let (_, proven, _) = self.proven_transaction(&TransactionId::Index(index), false, None).await?;
+        // Verification has found both the transaction and its metadata.
+        let included = proven.transaction(index).ok();
+        included.and_then(|it| Some((verify::author_of(it), it.unmarked_authority()?))).ok_or_else(|| {
+            Error::untrusted(
+                &"the answer".into(),
+                Distrust::Missing { part: "the metadata of the transaction" },
+            )
+        })
     }
 
     /// Verifies who signed the transaction at a log index; `None` if its request was not signed. Compare

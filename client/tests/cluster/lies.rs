@@ -276,6 +276,30 @@ async fn two_clients_that_share_what_they_believe_see_a_fork_between_them() {
 }
 
 #[tokio::test]
+async fn a_replica_cannot_withhold_or_change_the_stamp_of_a_transaction() {
+    let cluster = Cluster::start().await;
+    let index = LogIndex::new(cluster.put("x", "1"));
+    let node = &cluster.nodes[0];
+    let ledger = client(&[node]).ledger("default");
+    ledger.provenance(index).await.unwrap();
+    let withheld = |response: &mut v1::GetTransactionResponse| {
+        let transaction = response.transaction.as_mut().unwrap();
+        transaction.meta.clear();
+        transaction.meta_salt.clear();
+    };
+    node.alter(|alter| alter.transaction = Some(Arc::new(withheld)));
+    let what = distrust(ledger.provenance(index).await);
+    assert!(matches!(what, Distrust::Missing { .. }), "{what}");
+    let changed = |response: &mut v1::GetTransactionResponse| {
+        let transaction = response.transaction.as_mut().unwrap();
+        transaction.meta_salt = [&transaction.meta_salt[..11], b"qmrk\x02"].concat().into();
+    };
+    node.alter(|alter| alter.transaction = Some(Arc::new(changed)));
+    let what = distrust(ledger.provenance(index).await);
+    assert!(matches!(what, Distrust::Answer(AnswerError::WrongMeta { .. })), "{what}");
+}
+
+#[tokio::test]
 async fn somebody_elses_index_or_leaf_is_no_answer_to_a_commit() {
     let cluster = Cluster::start().await;
     let other = cluster.put("x", "1");

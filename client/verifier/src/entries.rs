@@ -5,6 +5,7 @@ use std::sync::Arc;
 use quorate_core::answer::{AnswerError, Contents};
 use quorate_core::entry::{EntryError, Leaf, Operation, TransactionLeaf, meta_digest, ops_root};
 use quorate_core::hash::{Hash, leaf_hash};
+use quorate_core::mark::Authority;
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_core::proof::{ProofError, consistency, inclusion};
@@ -174,6 +175,7 @@ fn transaction(leaf: &TransactionLeaf, entry: EntryParts) -> Result<TransactionR
         not_after: leaf.not_after,
         request_id: leaf.request_id,
         author,
+        unmarked_authority: entry.meta.as_ref().map(|meta| Authority::of_unmarked(&meta.salt)),
         op_count: leaf.op_count,
         operations: operations.collect::<Result<_, _>>()?,
     })

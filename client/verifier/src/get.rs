@@ -55,7 +55,7 @@ pub fn get_many<K: AsRef<[u8]>>(
     Ok(checkpoint.verify(parts, None)?.get_many(keys)?)
 }
 
-/// Verifies a transaction with all its operations. Also returns the proof, which receipts are made of.
+/// Verifies a transaction with all its operations and its metadata. Also returns the proof, which receipts are made of.
 pub fn get_transaction(
     checkpoint: &AnswerCheckpoint,
     asked: &TransactionId,
@@ -82,6 +82,10 @@ pub fn get_transaction(
     }
     if !included.is_complete() {
         return Err(Distrust::Missing { part: "operations of the transaction" });
+    }
+    // Metadata is never erased, so a replica that leaves it out is hiding the author, a signature or the stamp.
+    if included.meta().is_none() {
+        return Err(Distrust::Missing { part: "the metadata of the transaction" });
     }
     Ok((proven, proof))
 }

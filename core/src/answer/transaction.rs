@@ -5,6 +5,7 @@ use super::error::{AnswerError, key_text};
 use crate::checkpoint::Checkpoint;
 use crate::entry::{EntryError, Leaf, OpKind, Operation, Salt, TransactionLeaf, meta_digest, ops_root};
 use crate::hash::{Hash, leaf_hash};
+use crate::mark::Authority;
 use crate::position::{LogIndex, TreeSize};
 use crate::proof::inclusion;
 
@@ -51,7 +52,7 @@ pub struct RevealedOperation {
 /// Meta of a transaction with the salt of its digest. Unverified.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Meta {
-    /// 16 random bytes.
+    /// 16 random bytes, of which the last 5 can be a [stamp](crate::mark::Stamp).
     pub salt: Salt,
     /// Bytes of `TransactionMeta`.
     pub bytes: Vec<u8>,
@@ -68,7 +69,7 @@ pub struct IncludedTransaction {
     leaf: TransactionLeaf,
     operations: Vec<IncludedOperation>,
     opaque: usize,
-    meta: Option<Vec<u8>>,
+    meta: Option<Meta>,
 }
 
 /// An operation proven to be part of its transaction.
@@ -154,7 +155,13 @@ impl IncludedTransaction {
     /// Bytes of the transaction's meta, if shown. They match the leaf's digest.
     #[must_use]
     pub fn meta(&self) -> Option<&[u8]> {
-        self.meta.as_deref()
+        self.meta.as_ref().map(|meta| meta.bytes.as_slice())
+    }
+
+    /// The authority of its puts that have no [mark](crate::mark). `None` if the meta is not shown, which proves nothing.
+    #[must_use]
+    pub fn unmarked_authority(&self) -> Option<Authority> {
+        self.meta.as_ref().map(|meta| Authority::of_unmarked(&meta.salt))
     }
 }
 
@@ -245,9 +252,9 @@ fn verify_operation(
         .map_err(|source| AnswerError::OperationNotIncluded { index, position: revealed.position, source })
 }
 
-fn open_meta(index: LogIndex, leaf: &TransactionLeaf, meta: Meta) -> Result<Vec<u8>, AnswerError> {
+fn open_meta(index: LogIndex, leaf: &TransactionLeaf, meta: Meta) -> Result<Meta, AnswerError> {
     if meta_digest(&meta.salt, &meta.bytes) == leaf.meta_digest {
-        Ok(meta.bytes)
+        Ok(meta)
     } else {
         Err(AnswerError::WrongMeta { index })
     }

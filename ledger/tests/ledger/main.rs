@@ -13,6 +13,7 @@ mod hardening;
 mod histories;
 mod lineage;
 mod logins;
+mod marks;
 mod membership;
 mod places;
 mod replay;

@@ -173,6 +173,12 @@ impl MemoryCluster {
         access::accept_restore(&mut self.state());
     }
 
+    /// While this is set, the cluster behaves like a leader of release 0.3.0, which neither checks marks nor stamps transactions. Use it
+    /// to write the data that an upgraded cluster inherits.
+    pub fn set_before_upgrade(&self, before: bool) {
+        self.state().is_before_upgrade = before;
+    }
+
     /// Moves the time of later blocks forward.
     ///
     /// # Panics

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use prost::Message as _;
 use quorate_core::access::CLUSTER;
+use quorate_core::entry::{Salt, request_id};
 use quorate_core::name::LedgerName;
 use quorate_core::policy::Policy;
 use quorate_core::restore::RestoreRecord;
@@ -27,6 +28,8 @@ use crate::errors::refusal;
 use crate::keys;
 use crate::ledger::{Ledger, NODES};
 
+/// The salt of every transaction's metadata, before it is stamped.
+pub(crate) const META_SALT: Salt = [1; 16];
 const CACHE_BYTES: usize = 16 << 20;
 
 #[derive(Debug)]
@@ -38,6 +41,8 @@ pub(crate) struct State {
     pub(crate) is_available: bool,
     pub(crate) loses_next_response: bool,
     pub(crate) fails_after_next_commit: bool,
+    /// Whether transactions are neither checked for marks nor stamped.
+    pub(crate) is_before_upgrade: bool,
     /// Wakes the calls that wait for a block or for a change of availability.
     pub(crate) changes: watch::Sender<()>,
     replica: Replica,
@@ -53,6 +58,7 @@ impl State {
             is_available: true,
             loses_next_response: false,
             fails_after_next_commit: false,
+            is_before_upgrade: false,
             changes: watch::Sender::new(()),
             replica: Replica::empty(CACHE_BYTES),
         };
@@ -87,6 +93,13 @@ impl State {
 
     pub(crate) fn access(&self) -> &Access {
         &self.replica.store.cluster.access
+    }
+
+    /// Whether a request was committed before.
+    pub(crate) fn is_known(&self, request: &Request) -> bool {
+        let ledger = self.ledgers.get(&request.ledger);
+        request_id(&request.author, &request.idempotency_key)
+            .is_ok_and(|id| ledger.is_some_and(|ledger| ledger.requests.contains_key(&id)))
     }
 
     pub(crate) fn access_mut(&mut self) -> &mut Access {
@@ -158,7 +171,7 @@ pub(crate) fn request(ledger: &str, author: &str, idempotency_key: Bytes, not_af
         idempotency_key,
         not_after,
         meta: v1::TransactionMeta { author: author.to_owned() }.encode_to_vec().into(),
-        meta_salt: Bytes::from_static(&[1; 16]),
+        meta_salt: Bytes::from_static(&META_SALT),
         ..Request::default()
     }
 }

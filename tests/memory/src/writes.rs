@@ -2,6 +2,7 @@
 
 use quorate_core::name::LedgerName;
 use quorate_ledger::block::{self, Condition};
+use quorate_ledger::marks;
 use quorate_ledger::outcome::{Rejection, RequestOutcome};
 use quorate_model::Shown;
 use quorate_proto::v1::{self, precondition, write};
@@ -28,6 +29,11 @@ pub(crate) fn commit(
         preconditions: asked.preconditions.into_iter().map(to_precondition).collect(),
         ..state::request(&asked.ledger, author, asked.idempotency_key, asked.not_after)
     };
+    // As on a node, the retry of a committed request is answered whatever its author may do now.
+    if !state.is_before_upgrade && !state.is_known(&request) {
+        let salt = marks::admit(state.access(), author, &name, &request.writes, state::META_SALT);
+        request.meta_salt = salt.map_err(|denial| rejected(&denial.into()))?.to_vec().into();
+    }
     access::sign(state.access(), &name, &mut request);
     let (index, known) = index_of(state.submit(request))?;
     if std::mem::take(&mut state.fails_after_next_commit) {

@@ -8,12 +8,14 @@ use quorate_trail::names;
 use super::change::{Action, Change, Kind};
 use crate::access::derived::{covers, derived, includes, missing, remaining};
 
-pub(super) const RIGHTS: [Right; 8] = [
+pub(super) const RIGHTS: [Right; 10] = [
     Right::Prove,
     Right::Log,
     Right::Read,
     Right::Write,
     Right::Replace,
+    Right::Approve,
+    Right::Lift,
     Right::Erase,
     Right::Operate,
     Right::Administer,

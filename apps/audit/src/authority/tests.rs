@@ -167,6 +167,7 @@ impl Log {
             not_after: time,
             request_id: Hash::ZERO,
             author,
+            unmarked_authority: None,
             op_count: 0,
             operations,
         }

@@ -5,6 +5,7 @@ use prost::Message as _;
 use quorate_core::answer::{AnswerError, IncludedTransaction, Proven};
 use quorate_core::entry::{CommitLeaf, OpKind, Operation};
 use quorate_core::hash::Hash;
+use quorate_core::mark::Authority;
 use quorate_core::position::{LogIndex, Micros, Revision};
 use quorate_core::receipt::TransactionMeta;
 
@@ -80,6 +81,9 @@ pub struct TransactionRecord {
     pub request_id: Hash,
     /// Who made the request, according to the leader at that time. `None` if the answer does not include it.
     pub author: Option<String>,
+    /// The authority of its puts that have no [mark](Value::mark). `None` if the answer does not include the metadata, which must
+    /// never be taken for any authority.
+    pub unmarked_authority: Option<Authority>,
     /// The number of operations.
     pub op_count: u32,
     /// The operations in order, without those of a kind that this version does not know.
@@ -147,6 +151,7 @@ pub fn transaction_record(proven: &Proven, index: LogIndex) -> Result<Transactio
         not_after: leaf.not_after,
         request_id: leaf.request_id,
         author: author_of(included),
+        unmarked_authority: included.unmarked_authority(),
         op_count: leaf.op_count,
         operations: operations.collect(),
     })

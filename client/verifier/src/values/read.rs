@@ -5,6 +5,7 @@ use prost::Message as _;
 use quorate_core::answer::{Absent, AnswerError, Content, Contents, Reading};
 use quorate_core::entry::{OpKind, Operation};
 use quorate_core::hash::Hash;
+use quorate_core::mark::Mark;
 use quorate_core::position::{LogIndex, Micros, Revision};
 use quorate_proto::convert::ItemParts;
 use quorate_proto::v1::{self, ValueAttributes};
@@ -108,6 +109,12 @@ impl Value {
     #[must_use]
     pub fn is_amendment(&self) -> bool {
         quorate_core::seal::is_amendment(&self.attributes)
+    }
+
+    /// The [mark](quorate_core::mark) of the put. Without one, its transaction decides what authority it has.
+    #[must_use]
+    pub fn mark(&self) -> Option<Mark> {
+        Mark::of(&self.attributes)
     }
 
     /// Decodes the attributes. `None` if they are empty, or not a `ValueAttributes` message.
