@@ -1,16 +1,16 @@
-//! What a gate reads from its administrator and from package managers, and the metadata of their repositories.
+//! What a gate reads from its administrator and from package managers, and the metadata of their packages and repositories.
 
 use std::path::Path;
 
 use quorate_gate::packages::apt::Transaction;
-use quorate_gate::packages::{PackageFile, Repositories, source_rpm};
-use quorate_gate::{Enforcement, GatePolicy};
+use quorate_gate::packages::{PackageFile, Repositories};
+use quorate_gate::{Enforcement};
 use serde_json::json;
 
 use crate::target::Target;
 
 pub(crate) fn targets() -> [Target; 5] {
-    [policies(), repository_rules(), apt_transactions(), rpm_headers(), repository_metadata()]
+    [policies(), repository_rules(), apt_transactions(), package_files(), repository_metadata()]
 }
 
 /// No policy leaves enforcement unless it has the key for that.
@@ -22,7 +22,7 @@ fn policies() -> Target {
     ];
     Target::new("gate-policy", seeds, |input| {
         let text = String::from_utf8_lossy(input);
-        let Ok(policy) = GatePolicy::parse(&text) else { return false };
+        let Ok(policy) = quorate_gate::parse_policy(&text) else { return false };
         let has_mode = text.contains("mode") || text.contains('\\');
         assert!(has_mode || policy.enforcement(false) == Enforcement::Enforce);
         assert!(!policy.exempts_repository("a_host_that_no_pattern_can_name/app"));
@@ -72,21 +72,8 @@ fn apt_transactions() -> Target {
     })
 }
 
-/// The name of a source RPM is a complete string of the file.
-fn rpm_headers() -> Target {
-    let words = |words: [u32; 4]| words.map(u32::to_be_bytes).concat();
-    let header =
-        |tag, data: &[u8], size| [&words([0x8ead_e801, 0, 1, size]), &words([tag, 6, 0, 1]), data].concat();
-    let seed = [vec![0; 96], header(1000, b"a\0padded", 2), header(1044, b"a-1-1.src.rpm\0", 14)].concat();
-    Target::new("rpm-header", [seed], |input| {
-        let Ok(name) = source_rpm(input) else { return false };
-        assert!(
-            name.is_empty()
-                || String::from_utf8_lossy(input).contains(&format!("{name}\0"))
-                || !name.is_ascii()
-        );
-        true
-    })
+fn package_files() -> Target {
+    Target::new("package-file", quorate_notary::package_file_seeds(), quorate_notary::fuzz_package_file)
 }
 
 fn repository_metadata() -> Target {

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::hash::Hash;
+use quorate_verdict::{Artifact, Kind};
 
 use super::collect::collect;
 use super::digest::{blocking, digest_all};
 use super::parse::Source;
 use super::unchecked::Unchecked;
-use crate::artifact::{Artifact, Kind};
 use crate::error::Error;
 use crate::observer::{Notice, Observer, Progress, Stage};
 

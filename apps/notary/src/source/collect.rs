@@ -5,18 +5,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use quorate_client::files::{FileError, read_list};
+use quorate_verdict::{Artifact, Identity, Kind, Package, hash_list};
 
 use super::digest::{self, Found};
 use super::exclude::Excludes;
 use super::parse::Source;
 use super::unchecked::{Unchecked, uncovered};
 use super::{folder, git};
-use crate::artifact::{Artifact, Kind};
 use crate::error::{Error, SourceError};
-use crate::hash_list;
-use crate::identity::Identity;
 use crate::observer::{Notice, Skipped};
-use crate::package::Package;
 
 /// What was found, in the order of the arguments; within a directory, in the order of the names' bytes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -97,18 +94,16 @@ pub(crate) fn collect(sources: &[Source], excluded: &[String]) -> Result<Collect
     Ok(collected)
 }
 
-impl Artifact {
-    /// Hashes the single artifact that `name` refers to, in the syntax of [`Source::parse`]. Blocks while it reads.
-    pub fn identify(name: impl AsRef<OsStr>) -> Result<Self, Error> {
-        let name = name.as_ref();
-        let found = match Source::parse(name)? {
-            Source::Path(path) => return digest::file(path),
-            source => collect(&[source], &[])?.found,
-        };
-        match <[Found; 1]>::try_from(found) {
-            Ok([Found::Ready(artifact)]) => Ok(artifact),
-            _ => Err(SourceError::NotSingle(name.to_string_lossy().into_owned()).into()),
-        }
+/// Hashes the single artifact that `name` refers to, in the syntax of [`Source::parse`]. Blocks while it reads.
+pub fn identify(name: impl AsRef<OsStr>) -> Result<Artifact, Error> {
+    let name = name.as_ref();
+    let found = match Source::parse(name)? {
+        Source::Path(path) => return digest::file(&path),
+        source => collect(&[source], &[])?.found,
+    };
+    match <[Found; 1]>::try_from(found) {
+        Ok([Found::Ready(artifact)]) => Ok(artifact),
+        _ => Err(SourceError::NotSingle(name.to_string_lossy().into_owned()).into()),
     }
 }
 
@@ -124,21 +119,14 @@ pub struct ParsedSbom {
 }
 
 /// Parses an SBOM. `name` identifies the document in errors and notices.
-#[cfg(feature = "sbom")]
 pub fn parse_sbom(name: impl ToString, bytes: &[u8]) -> Result<ParsedSbom, Error> {
-    let sbom = crate::sbom::Sbom::parse(bytes)
+    let sbom = quorate_verdict::Sbom::parse(bytes)
         .map_err(|source| SourceError::Sbom { name: name.to_string(), source })?;
     let notice = |component| Notice::UnnamedComponent { sbom: name.to_string(), component };
     let notices = sbom.unnamed.into_iter().map(notice).collect();
     let subject = Artifact::sbom_subject(&name.to_string());
     let subject = Some(Artifact { aliases: sbom.subject, ..subject }).filter(|it| !it.aliases.is_empty());
     Ok(ParsedSbom { format: sbom.format, components: sbom.components, subject, notices })
-}
-
-/// Fails, because the feature `sbom` is disabled.
-#[cfg(not(feature = "sbom"))]
-pub fn parse_sbom(_: impl ToString, _: &[u8]) -> Result<ParsedSbom, Error> {
-    Err(Error::FeatureDisabled("sbom"))
 }
 
 impl Collected {
@@ -184,7 +172,7 @@ impl Collected {
 
     fn package(&mut self, package: &Package, source: Option<&Package>) {
         let artifact = Artifact::from_package(package.clone(), Kind::Package).built_from(source.cloned());
-        if package.version.is_empty() {
+        if package.version().is_empty() {
             self.warnings.push(Notice::UnversionedPackage(artifact.name.clone()));
         }
         self.found.push(Found::Ready(artifact));

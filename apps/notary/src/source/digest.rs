@@ -1,4 +1,4 @@
-//! Hashes files. They are read once, in pieces, several files at a time.
+//! Hashes files. They are read once, in pieces, several files at a time. The metadata of a package file is read afterwards.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};
@@ -7,11 +7,13 @@ use std::path::{Path, PathBuf};
 use futures::{StreamExt as _, TryStreamExt as _};
 use quorate_client::files::FileError;
 use quorate_core::hash::Hash;
+use quorate_verdict::{Artifact, Identity, Kind};
+use rawzip::FileReader;
 use sha1::Sha1;
 use sha2::{Digest as _, Sha256, Sha384, Sha512};
 
-use crate::artifact::{Artifact, Kind};
-use crate::error::Error;
+use super::package_file;
+use crate::error::{Error, SourceError};
 
 /// How much of a file is in memory at a time, bytes.
 const PIECE: usize = 256 * 1024;
@@ -37,7 +39,7 @@ async fn digest(found: Found) -> Result<Artifact, Error> {
         Found::Ready(artifact) => return Ok(artifact),
         Found::File(path) => path,
     };
-    blocking("hashing", move || file(path)).await
+    blocking("hashing", move || file(&path)).await
 }
 
 /// Runs file system work outside of the async runtime's worker threads.
@@ -56,26 +58,23 @@ pub(super) fn outside_runtime<T: Send>(work: impl FnOnce() -> T + Send) -> T {
         .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-pub(super) fn file(path: PathBuf) -> Result<Artifact, Error> {
-    let (sha256, size) = sha256_of_file(&path)?;
-    Ok(Artifact {
-        manifests: Vec::new(),
-        name: path.to_string_lossy().into_owned(),
-        kind: Kind::File,
-        size,
-        sha256,
-        aliases: Vec::new(),
-        metadata: [].into(),
-    })
-}
-
-/// SHA-256 and length of a file.
-pub(crate) fn sha256_of_file(path: &Path) -> Result<(Hash, u64), Error> {
+/// Hashes a file. Its aliases are the packages that its own metadata names.
+pub(super) fn file(path: &Path) -> Result<Artifact, Error> {
     let file = File::open(path).map_err(FileError::io("open", path))?;
-    Ok(Hashing::new(file).finish().map_err(FileError::io("read", path))?)
+    let (sha256, size) = Hashing::new(&file).finish().map_err(FileError::io("read", path))?;
+    let artifact =
+        Artifact { size, ..Artifact::new(path.to_string_lossy().into_owned(), Kind::File, sha256) };
+    // A pipe cannot be read again. `identify` accepts one, but the sources of a check do not.
+    if !file.metadata().map_err(FileError::io("read", path))?.is_file() {
+        return Ok(artifact);
+    }
+    // The path is not opened again, because it may lead to another file by now.
+    let packages = package_file::packages(path, &FileReader::from(file), size)
+        .map_err(|source| SourceError::UnreadablePackage { path: path.to_owned(), sha256, source })?;
+    Ok(Artifact { aliases: packages.into_iter().map(Identity::Package).collect(), ..artifact })
 }
 
-/// The digests of a file with these [lengths](OTHER_DIGEST_LENGTHS), in hex.
+/// The digests of a file with these [lengths](OTHER_DIGEST_LENGTHS), in hex. It reads the file once, and fails if its SHA-256 has changed.
 pub(crate) fn other_digests(file: &Artifact, lengths: &[usize]) -> Result<Vec<String>, FileError> {
     if lengths.is_empty() {
         return Ok(Vec::new());
@@ -93,7 +92,7 @@ pub(crate) fn other_digests(file: &Artifact, lengths: &[usize]) -> Result<Vec<St
         }
         // Otherwise the attestations of one content would be combined with the records of another.
         if reader.finish()?.0 != file.sha256 {
-            return Err(io::Error::other("it changed while it was being checked"));
+            return Err(io::Error::other("it changed while it was being hashed"));
         }
         let sha1 = sha1.map(|hasher| hex::encode(sha1::Digest::finalize(hasher)));
         let sha384 = sha384.map(|hasher| hex::encode(hasher.finalize()));
@@ -152,6 +151,20 @@ mod tests {
         let artifacts = digest_all(found, || ()).await.unwrap();
         let got: Vec<_> = artifacts.iter().map(|artifact| (artifact.sha256, artifact.size)).collect();
         assert_eq!(got, expected);
+    }
+
+    #[test]
+    fn the_other_digests_are_those_of_the_bytes_that_have_the_sha256() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a");
+        std::fs::write(&path, "abc").unwrap();
+        let artifact = file(&path).unwrap();
+        let digests = other_digests(&artifact, &OTHER_DIGEST_LENGTHS).unwrap();
+        let starts: Vec<_> = digests.iter().map(|digest| (&digest[..8], digest.len())).collect();
+        assert_eq!(starts, [("a9993e36", 40), ("cb00753f", 96), ("ddaf35a1", 128)]);
+        std::fs::write(&path, "abd").unwrap();
+        let error = other_digests(&artifact, &OTHER_DIGEST_LENGTHS).unwrap_err();
+        assert!(error.to_string().contains("it changed"), "{error}");
     }
 
     #[tokio::test]

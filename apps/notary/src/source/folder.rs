@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Like git, it leaves out what copying changes: times, owners, other permissions, empty folders, the folder's own name.
-//! The digests of its files are its aliases, so it fails if one of them is untrusted.
+//! The digests of its files and the packages among them are its aliases, so it fails if one of them is untrusted.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -18,12 +18,11 @@ use std::path::{Path, PathBuf};
 
 use quorate_client::files::FileError;
 use quorate_core::hash::{Hash, sha256};
+use quorate_verdict::{Artifact, Identity, Kind};
 use sha2::{Digest as _, Sha256};
 
-use super::digest::sha256_of_file;
-use crate::artifact::{Artifact, Kind};
+use super::digest;
 use crate::error::{Error, SourceError};
-use crate::identity::Identity;
 
 /// The folder `root` with these paths below it, none of which is a folder.
 pub(super) fn artifact(root: &Path, mut paths: Vec<PathBuf>) -> Result<Artifact, Error> {
@@ -34,12 +33,13 @@ pub(super) fn artifact(root: &Path, mut paths: Vec<PathBuf>) -> Result<Artifact,
     let (mut hasher, mut size) = (Sha256::new_with_prefix("quorate folder v1\n"), 0);
     let mut files = BTreeSet::new();
     for path in &paths {
-        let (letter, (hash, len)) = entry(path)?;
+        let (letter, Artifact { sha256: hash, size: len, aliases, .. }) = entry(path)?;
         hasher.update(format!("{letter} {hash} "));
         hasher.update(path.strip_prefix(root).unwrap_or(path).as_os_str().as_bytes());
         hasher.update([0]);
         size += len;
         files.extend((letter != 'l').then_some(Identity::Digest(hash)));
+        files.extend(aliases);
     }
     Ok(Artifact {
         manifests: Vec::new(),
@@ -52,14 +52,14 @@ pub(super) fn artifact(root: &Path, mut paths: Vec<PathBuf>) -> Result<Artifact,
     })
 }
 
-fn entry(path: &Path) -> Result<(char, (Hash, u64)), Error> {
+fn entry(path: &Path) -> Result<(char, Artifact), Error> {
     let metadata = fs::symlink_metadata(path).map_err(FileError::io("read", path))?;
     if metadata.is_symlink() {
         let target = fs::read_link(path).map_err(FileError::io("read", path))?;
-        return Ok(('l', (sha256(&[target.as_os_str().as_bytes()]), 0)));
+        return Ok(('l', Artifact::from_hash(sha256(&[target.as_os_str().as_bytes()]))));
     }
     if !metadata.is_file() {
         return Err(SourceError::SpecialFileInDirectory(path.to_owned()).into());
     }
-    Ok((if metadata.permissions().mode() & 0o100 == 0 { 'f' } else { 'x' }, sha256_of_file(path)?))
+    Ok((if metadata.permissions().mode() & 0o100 == 0 { 'f' } else { 'x' }, digest::file(path)?))
 }

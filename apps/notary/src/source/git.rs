@@ -15,12 +15,11 @@ use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
 use quorate_core::hash::{Hash, sha256};
+use quorate_verdict::commit::{artifact, object_id};
+use quorate_verdict::{Artifact, wrapper};
 
-use crate::artifact::Artifact;
-use crate::commit::{artifact, object_id};
 use crate::error::GitError;
 use crate::observer::Notice;
-use crate::wrapper;
 
 /// Longest commit object that is read, bytes.
 const MAX_COMMIT: usize = 64 << 20;

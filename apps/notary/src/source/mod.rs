@@ -2,24 +2,29 @@
 
 mod artifacts;
 mod collect;
+mod compression;
 mod digest;
 mod exclude;
 mod folder;
 mod git;
 #[cfg(feature = "images")]
 mod image;
+mod package_file;
 mod parse;
 #[cfg(feature = "repositories")]
 mod repository;
 mod unchecked;
+mod zstd;
 
 pub use artifacts::Artifacts;
-pub use collect::{ParsedSbom, parse_sbom};
+pub use collect::{ParsedSbom, identify, parse_sbom};
 pub(crate) use digest::{OTHER_DIGEST_LENGTHS, blocking, other_digests};
 #[cfg(feature = "fuzzing")]
 pub use image::fuzz_registry_documents;
 #[cfg(feature = "images")]
 pub use image::{Attachment, Attachments, ImagePlace, Layers, PullSecret, Registries, RegistryImage, Unread};
+#[cfg(feature = "fuzzing")]
+pub use package_file::{fuzz_package_file, package_file_seeds};
 pub use parse::Source;
 pub(crate) use parse::printed_digest;
 #[cfg(feature = "fuzzing")]

@@ -11,8 +11,8 @@ use super::image::ImagePlace;
 #[cfg(feature = "repositories")]
 use super::repository::{Keyring, RepositoryPlace};
 use crate::error::{Error, SourceError};
-use crate::hash_list;
-use crate::package::Package;
+use quorate_verdict::Package;
+use quorate_verdict::hash_list;
 
 /// A description of where to find artifacts.
 #[derive(Debug, Clone, PartialEq, Eq)]

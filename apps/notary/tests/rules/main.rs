@@ -1,5 +1,4 @@
 //! The rules of the notary, tested against an in-memory cluster.
-#![cfg(all(feature = "client", feature = "sbom"))]
 #![expect(clippy::unwrap_used, reason = "the helpers of tests")]
 #![expect(clippy::disallowed_methods, reason = "tests write keys as other clients would")]
 
@@ -8,6 +7,7 @@ mod advisories;
 mod components;
 mod directories;
 mod history;
+mod package_files;
 mod package_ranges;
 mod sources;
 mod support;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use quorate_core::hash::{Hash, sha256};
 use tar::EntryType;
 
-use super::compression::{is_compressed, unpack};
+use crate::source::compression::{is_compressed, unpack};
 use crate::source::digest::Hashing;
 
 /// The longest manifest or configuration, bytes. Registries take manifests of 4 MiB.

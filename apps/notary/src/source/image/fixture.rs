@@ -7,11 +7,10 @@ use std::{env, fs};
 
 use flate2::write::GzEncoder;
 use quorate_core::hash::{Hash, sha256};
+use quorate_verdict::{Artifact, Identity};
 use serde_json::{Value, json};
 
 use super::documents::parse_digest;
-use crate::artifact::Artifact;
-use crate::identity::Identity;
 
 pub(super) const INDEX: &str = "application/vnd.oci.image.index.v1+json";
 pub(super) const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";

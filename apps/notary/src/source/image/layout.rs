@@ -5,12 +5,13 @@
 
 use std::sync::Arc;
 
+use quorate_verdict::Artifact;
+
 use super::blobs::{Blob, Blobs};
 use super::documents::{Descriptor, Saved};
 use super::listing::Listing;
 use super::manifests::images;
 use super::store::{Layers, Part, Pointer, Reader, Store};
-use crate::artifact::Artifact;
 use crate::error::ImageError;
 
 const INDEX: &str = "index.json";

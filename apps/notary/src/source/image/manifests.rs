@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use quorate_verdict::{Artifact, Identity, Kind};
+
 use super::documents::{Configuration, parse_digest};
 use super::listing::{Listed, Listing};
 use super::store::{Layers, Pointer, Reader};
-use crate::artifact::{Artifact, Kind};
 use crate::error::ImageError;
-use crate::identity::Identity;
 
 /// The images with a tag or a digest, or all: at least one, and one for each configuration.
 pub(super) fn images(

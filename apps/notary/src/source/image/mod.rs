@@ -10,7 +10,6 @@
 
 mod attachment;
 mod blobs;
-mod compression;
 mod daemon;
 mod documents;
 #[cfg(test)]
@@ -23,15 +22,11 @@ mod registry;
 mod store;
 #[cfg(test)]
 mod tests;
-mod zstd;
 
 pub use place::ImagePlace;
 #[cfg(feature = "fuzzing")]
 pub use registry::fuzz_registry_documents;
 pub use registry::{Attachment, Attachments, PullSecret, Registries, RegistryImage, Unread};
-pub use store::Layers;
 #[cfg(feature = "repositories")]
-pub(super) use {
-    compression::unpack,
-    registry::{download, fetch},
-};
+pub(super) use registry::{download, fetch};
+pub use store::Layers;

@@ -5,13 +5,12 @@ use std::io;
 use std::path::Path;
 
 use quorate_client::files::FileError;
+use quorate_verdict::{Artifact, Identity};
 
 use super::blobs::Blobs;
 use super::daemon::{Daemon, Export};
 use super::{layout, registry};
-use crate::artifact::Artifact;
 use crate::error::{Error, ImageError};
-use crate::identity::Identity;
 use crate::source::digest::outside_runtime;
 
 /// The location of container images. [`Source::parse`](crate::Source::parse) creates it.

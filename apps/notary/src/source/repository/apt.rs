@@ -2,12 +2,13 @@
 
 use std::io::{self, BufRead};
 
+use quorate_verdict::Artifact;
+
 use super::checksum::Checksum;
 use super::keyring::Keyring;
 use super::listed::{Fields, Listed, artifacts};
 use super::location::Location;
 use super::release::{self, INDEXES, Indexes, listed_indexes};
-use crate::artifact::Artifact;
 use crate::error::Error;
 use crate::observer::Notice;
 

@@ -5,14 +5,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::{io, panic, thread};
 
 use quorate_core::hash::Hash;
+use quorate_verdict::{Artifact, Identity, Kind, PURL, Package};
 use sha2::{Digest as _, Sha256, Sha512};
 
 use super::checksum::{Checksum, mismatch};
 use super::location::Location;
-use crate::artifact::{Artifact, Kind, PURL};
 use crate::error::Error;
-use crate::identity::Identity;
-use crate::package::Package;
 
 const CONCURRENT_DOWNLOADS: usize = 4;
 /// The limit for a package whose size is not listed.

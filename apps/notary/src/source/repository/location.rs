@@ -10,7 +10,8 @@ use reqwest::Url;
 
 use super::checksum::Checksum;
 use crate::error::Error;
-use crate::source::image::{download, fetch, unpack};
+use crate::source::compression::unpack;
+use crate::source::image::{download, fetch};
 
 /// The limits for one file, as it is stored and after decompression.
 const MAX_STORED: usize = 256 << 20;

@@ -1,9 +1,10 @@
 //! Where a repository is, as it is named on the command line.
 
+use quorate_verdict::Artifact;
+
 use super::keyring::Keyring;
 use super::location::Location;
 use super::{apt, yum};
-use crate::artifact::Artifact;
 use crate::error::Error;
 use crate::observer::Notice;
 

@@ -3,12 +3,12 @@
 use std::fs;
 
 use quorate_core::hash::sha256;
+use quorate_verdict::Artifact;
 
 use super::listed::{Listed, artifacts};
 use super::location::Location;
 use super::place::RepositoryPlace;
 use super::{apt, openpgp, release, yum};
-use crate::artifact::Artifact;
 use crate::observer::Notice;
 
 fn without_downloads(listed: Vec<Listed>) -> Vec<Artifact> {

@@ -5,12 +5,12 @@ use std::io::{self, BufRead};
 use quick_xml::Reader;
 use quick_xml::escape::unescape;
 use quick_xml::events::{BytesStart, Event};
+use quorate_verdict::Artifact;
 
 use super::checksum::Checksum;
 use super::keyring::Keyring;
 use super::listed::{Fields, Listed, artifacts};
 use super::location::Location;
-use crate::artifact::Artifact;
 use crate::error::Error;
 
 pub(super) fn read(place: &Location, keyring: Option<&Keyring>) -> Result<Vec<Artifact>, Error> {

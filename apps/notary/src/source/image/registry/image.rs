@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use quorate_core::hash::Hash;
+use quorate_verdict::Artifact;
 use tokio::runtime::Builder;
 
 use super::super::store::Layers;
@@ -15,7 +16,6 @@ use super::referrers::{self, Attachments};
 use super::remote::Remote;
 use super::settings::Settings;
 use super::{mirrors, repository};
-use crate::artifact::Artifact;
 use crate::error::{Error, ImageError};
 
 /// A reference to an image in a registry.

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use futures::StreamExt as _;
 use quorate_core::hash::Hash;
+use quorate_verdict::Artifact;
 
 use super::super::blobs::Blob;
 use super::super::documents::{Descriptor, IMAGE_NAME, parse_digest};
@@ -20,7 +21,6 @@ use super::super::manifests::images;
 use super::super::store::{Layers, Part, Pointer, Reader, Store};
 use super::download::read_layer;
 use super::remote::{MAX_MANIFEST, Remote, path};
-use crate::artifact::Artifact;
 use crate::error::ImageError;
 
 const MAX_CONFIGURATION: usize = 16 << 20;

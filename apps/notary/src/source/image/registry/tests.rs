@@ -9,6 +9,7 @@ use std::{fs, thread};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use quorate_verdict::Artifact;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
@@ -18,7 +19,6 @@ use super::super::fixture::{
     Fixture, Identities, Image, LAYER, MANIFEST, digest, identities, is_installed, tar, with,
 };
 use super::settings::Settings;
-use crate::artifact::Artifact;
 use crate::error::ImageError;
 
 fn read(place: &str, reference: &str, settings: &Settings) -> Result<Vec<Artifact>, ImageError> {

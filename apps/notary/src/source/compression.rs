@@ -41,7 +41,7 @@ pub(super) fn is_compressed(head: &[u8]) -> bool {
     format(head).is_some()
 }
 
-pub(in super::super) fn unpack<'a>(mut from: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
+pub(super) fn unpack<'a>(mut from: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
     let mut head = Vec::new();
     from.by_ref().take(10).read_to_end(&mut head)?;
     let format = format(&head);
