@@ -81,7 +81,7 @@ fn a_file_sets_up_a_hardened_cluster_narrows_it_and_prunes_it() {
     prints(
         &preview,
         DRIFT,
-        &["+ ledger builds\n", "+ trail audit\n", "? principal client: role notary on *"],
+        &["+ ledger builds\n", "+ trail audit\n", "? principal client: role builder on *"],
     );
     assert_eq!(size(&cluster, "_system"), before);
     assert_eq!(ok(&admin, "apply deployment.toml").stdout, preview.stdout.replace("would make", "made"));

@@ -69,6 +69,7 @@ mod incidents;
 mod leadership;
 mod life;
 mod many_ledgers;
+mod marks;
 mod membership;
 mod membership_steps;
 mod notarizing;

@@ -172,7 +172,7 @@ fn steps(made: &Document, program: &str) -> String {
     match &made.client_key {
         Some(key) => line(format!(
             "\nThe first client needs the client directory and these settings. Keep {key} secret: it grants read and write \
-             access to every ledger."
+             access to every ledger. Lifting a refusal needs the operator certificate or the role notary."
         )),
         None => line(
             "\nClients need the client directory, which holds no secrets, and these settings. Any client that can reach the \

@@ -10,7 +10,7 @@ use quorate_core::{hash::Hash, name::LedgerName, position::TreeSize};
 use quorate_ledger::{block::Request, outcome::RequestOutcome};
 
 use crate::{
-    consensus::{Consensus, LogId, Preview, ReadError, Status},
+    consensus::{Consensus, LogId, Preview, ReadError, Role, Status},
     sequencer::{Sequencer, SubmitError},
     signer::{CosignatureError, CosignedNote, CosignedView, Requirement, Signer},
     stages::{Stage, during},
@@ -34,6 +34,9 @@ pub trait Backend: Send + Sync + 'static {
     fn prepare_certificate(&self, ledger: &LedgerName, size: TreeSize);
 
     fn consensus(&self) -> Status;
+
+    /// Whether this node leads, but may not have applied everything that earlier leaders committed.
+    fn is_taking_over(&self) -> bool;
 
     /// Time since this node last heard from a leader; zero on the leader itself.
     fn leader_silence(&self) -> Duration;
@@ -134,6 +137,12 @@ impl Backend for NodeBackend {
 
     fn consensus(&self) -> Status {
         self.consensus.status().borrow().clone()
+    }
+
+    fn is_taking_over(&self) -> bool {
+        let watch = self.consensus.status();
+        let status = watch.borrow();
+        status.role == Role::Leader && status.applied.is_some_and(|applied| applied.term < status.term)
     }
 
     fn leader_silence(&self) -> Duration {

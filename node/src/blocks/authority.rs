@@ -26,7 +26,7 @@ use quorate_core::{
     position::NodeId,
 };
 use quorate_ledger::{
-    block::{Block, Genesis, Request},
+    block::{Block, Genesis, Request, Write},
     registry::{NODE_PREFIX, NodeRecord, NodeState},
     renewal,
     system::LedgerRecord,
@@ -280,14 +280,15 @@ impl EntryAuthority {
             return Ok(());
         }
         let records = first_transaction::records(&self.cluster, view, |name| self.log_vkey(name))?;
-        let expected = records.iter().map(|(key, value)| Some((key.as_slice(), value.as_slice())));
-        let found = request.writes.iter().map(|write| {
-            let put = write.put.as_ref().filter(|put| put.attributes.is_empty())?;
-            Some((&*write.key, &*put.value))
-        });
-        (request.author == CLUSTER && found.eq(expected))
-            .then_some(())
-            .ok_or(BlockViolation::FirstTransaction)
+        let writes = |records: &[(Vec<u8>, Vec<u8>)]| {
+            let is_record = |(write, (key, value)): (&Write, &(Vec<u8>, Vec<u8>))| {
+                let put = write.put.as_ref().filter(|put| put.attributes.is_empty());
+                write.key == *key && put.is_some_and(|put| put.value == *value)
+            };
+            request.writes.len() == records.len() && request.writes.iter().zip(records).all(is_record)
+        };
+        let is_expected = writes(&records) || writes(&first_transaction::as_of_release_0_3(records));
+        (request.author == CLUSTER && is_expected).then_some(()).ok_or(BlockViolation::FirstTransaction)
     }
 
     fn log_vkey(&self, ledger: &LedgerName) -> String {

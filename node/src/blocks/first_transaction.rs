@@ -33,7 +33,8 @@ use crate::{
 /// The ledger with which every cluster starts.
 pub(crate) const DEFAULT_LEDGER: &str = "default";
 
-/// The principal whose certificate is created with a cluster that has access control enabled. It may read and write every ledger.
+/// The principal whose certificate is created with a cluster that has access control enabled. It may read, write and approve in every
+/// ledger, but not lift a refusal: its key is the one that gets copied to build machines.
 const FIRST_CLIENT: &str = "client";
 
 /// The key and the value of a system record.
@@ -150,8 +151,9 @@ fn of_new_cluster(cluster: &Cluster, default_ledger: Record) -> Vec<Record> {
     ];
     records.extend(nodes(cluster));
     if let Some(key) = &cluster.first_client {
+        // The role `builder` needs this feature. A hardened cluster records it among the last records.
         if cluster.hardening.is_none() {
-            records.push(feature(features::ACCESS));
+            records.push(feature(features::HARDENING));
         }
         records.push((system::ACCESS_KEY.to_vec(), system::AccessRecord { closed: true }.encode_to_vec()));
         records.extend(first_client(cluster, key));
@@ -211,11 +213,23 @@ fn feature(newest: u32) -> Record {
     (system::FEATURES_KEY.to_vec(), system::FeaturesRecord { newest }.encode_to_vec())
 }
 
+/// Replaces the roles of the first client with those that release 0.3.0 gave it. A follower that catches up from the start of the
+/// log must accept the first transaction of a cluster that was founded then.
+pub(crate) fn as_of_release_0_3(mut records: Vec<Record>) -> Vec<Record> {
+    let (key, value) = client_principal(&[Role::Notary]);
+    if let Some(record) = records.iter_mut().find(|record| record.0 == key) {
+        record.1 = value;
+    }
+    records
+}
+
+fn client_principal(roles: &[Role]) -> Record {
+    let grants = roles.iter().map(|role| Grant::new(*role, "*")).collect();
+    let principal = system::PrincipalRecord { name: FIRST_CLIENT.to_owned(), grants };
+    (system::principal_key(FIRST_CLIENT), principal.encode_to_vec())
+}
+
 fn first_client(cluster: &Cluster, key: &Bytes) -> [Record; 2] {
-    let principal = system::PrincipalRecord {
-        name: FIRST_CLIENT.to_owned(),
-        grants: vec![Grant::new(Role::Notary, "*")],
-    };
     let credential = system::CredentialRecord {
         cluster_id: Bytes::copy_from_slice(cluster.id.as_bytes()),
         principal: FIRST_CLIENT.to_owned(),
@@ -224,7 +238,7 @@ fn first_client(cluster: &Cluster, key: &Bytes) -> [Record; 2] {
         ..system::CredentialRecord::default()
     };
     [
-        (system::principal_key(FIRST_CLIENT), principal.encode_to_vec()),
+        client_principal(&[Role::Builder, Role::Writer]),
         (system::credential_key(&credential.id()), credential.encode_to_vec()),
     ]
 }

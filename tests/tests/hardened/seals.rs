@@ -57,6 +57,6 @@ async fn only_a_registered_key_with_the_right_to_replace_lifts_a_seal() {
     let audited = ok(&operator, "audit --dir audit --once --ledger default -o json").document();
     assert_eq!(audited["ledgers"][0]["signatures"], "2", "{audited}");
 
-    says(&operator, "access grant anonymous --role writer --ledger default", 0, "does not restrict ci");
+    says(&operator, "access grant anonymous --role notary --ledger default", 0, "does not restrict ci");
     builder.commit(Transaction::new().delete("k")).await.unwrap();
 }

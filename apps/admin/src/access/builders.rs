@@ -5,13 +5,13 @@ use quorate_core::access::{ANONYMOUS, Right, Role};
 
 use super::grants::grants_of;
 
-/// A grant with which a builder can replace values in a ledger for which it has the role `builder`, and the principal that holds
+/// A grant with which a builder can lift refusals in a ledger for which it has the role `builder`, and the principal that holds
 /// the grant: the builder itself, or `anonymous`.
 pub fn overriding_grant<'a>(access: &'a Access, builder: &'a str) -> Option<(&'a str, &'a Grant)> {
     let overrides = |other: &&Grant| {
-        let replaces = Role::named(&other.role).is_some_and(|role| role.allows(Right::Replace));
+        let lifts = Role::named(&other.role).is_some_and(|role| role.allows(Right::Lift));
         let mut restricted = grants_of(access, builder).iter().filter(|own| own.role == Role::Builder.name());
-        replaces && restricted.any(|own| overlap(&own.ledger, &other.ledger))
+        lifts && restricted.any(|own| overlap(&own.ledger, &other.ledger))
     };
     [builder, ANONYMOUS]
         .into_iter()

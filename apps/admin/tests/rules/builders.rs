@@ -4,7 +4,7 @@ use quorate_admin::access::overriding_grant;
 use quorate_client::{Access, Bytes, Grant, Principal};
 
 #[test]
-fn a_role_that_replaces_in_the_same_ledger_overrides_builder() {
+fn a_role_that_lifts_in_the_same_ledger_overrides_builder() {
     let principal = |name: &str, role: &str, ledger: &str| Principal {
         name: name.to_owned(),
         grants: vec![Grant { role: role.to_owned(), ledger: ledger.to_owned(), key_prefix: Bytes::new() }],
@@ -13,8 +13,9 @@ fn a_role_that_replaces_in_the_same_ledger_overrides_builder() {
     for (name, role, ledger, overrides) in [
         ("ci", "notary", "team-a", true),
         ("ci", "administrator", "", true),
-        ("anonymous", "writer", "*", true),
-        ("anonymous", "writer", "team-a*", true),
+        ("anonymous", "notary", "*", true),
+        ("anonymous", "notary", "team-a*", true),
+        ("ci", "writer", "*", false),
         ("anonymous", "reader", "*", false),
         ("ci", "notary", "team", false),
         ("alice", "notary", "*", false),

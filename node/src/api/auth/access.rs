@@ -195,7 +195,7 @@ impl Api {
 
     /// Waits until this node has applied what was committed before the call. Callers share one question to the leader, and there are
     /// few of these in a second, so that many refusals are no load.
-    async fn catch_up(&self) {
+    pub(in crate::api) async fn catch_up(&self) {
         let clock = &self.parts().node.clock;
         let arrived = clock.monotonic();
         let mut last = self.0.caught_up.lock().await;

@@ -6,7 +6,7 @@
 use std::{iter, net::IpAddr, sync::Arc};
 
 use quorate_core::{
-    access::{ANONYMOUS, Grant, LEDGER_PREFIX, Right},
+    access::{ANONYMOUS, Grant, LEDGER_PREFIX, OPERATOR, Right},
     dropped::DROPPED_PREFIX,
     hardening::AdminSignature,
     hash::Hash,
@@ -87,9 +87,10 @@ impl Caller {
             let mut permitted =
                 self.principals().filter(|name| self.has_as(name, need, access, ledger)).peekable();
             let Some(first) = permitted.next() else { return false };
-            // A grant can be limited to a key prefix or to adding, so the first principal may not cover a write that another
-            // does. A write keeps the caller's name unless it certainly needs the roles of `anonymous`.
-            let rank = |name: &&str| match subject.coverage(access.grants(name), ledger) {
+            // A grant can be limited to a key prefix, to adding, or to unmarked writes, so the first principal may not cover a write
+            // that another does. A write keeps the caller's name unless it certainly needs the roles of `anonymous`.
+            let rank = |name: &&str| match subject.coverage(access, name, ledger) {
+                _ if *name == OPERATOR => 0,
                 Coverage::Full if *name != ANONYMOUS => 0,
                 Coverage::Full | Coverage::IfItAdds => 1,
                 Coverage::None => 2,

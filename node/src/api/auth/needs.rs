@@ -4,10 +4,12 @@ use bytes::Bytes;
 use quorate_core::{
     access::{Grant, Right},
     epochs::COSIGNERS_KEY,
+    mark::Authority,
     name::LedgerName,
     restore::RESTORE_KEY,
     seal,
 };
+use quorate_ledger::{access::Access, marks};
 use quorate_proto::v1::{self, write::Write};
 
 /// What a call needs in a closed cluster. An open one asks only who changes the cluster itself.
@@ -132,8 +134,8 @@ pub(in crate::api) trait Subject {
         None
     }
 
-    /// How far these grants cover its writes.
-    fn coverage(&self, _grants: &[Grant], _ledger: &LedgerName) -> Coverage {
+    /// How far the grants of a principal cover its writes.
+    fn coverage(&self, _access: &Access, _principal: &str, _ledger: &LedgerName) -> Coverage {
         Coverage::Full
     }
 }
@@ -179,17 +181,24 @@ impl Subject for v1::CommitRequest {
         self.preconditions.last()?.act_as()
     }
 
-    fn coverage(&self, grants: &[Grant], ledger: &LedgerName) -> Coverage {
+    fn coverage(&self, access: &Access, principal: &str, ledger: &LedgerName) -> Coverage {
+        let (grants, held) = (access.grants(principal), marks::authority_of(access, principal, ledger));
         let writes = self.writes.iter().filter_map(|write| write.write.as_ref());
-        writes.map(|write| coverage(write, grants, ledger)).min().unwrap_or(Coverage::Full)
+        writes.map(|write| coverage(write, grants, held, ledger)).min().unwrap_or(Coverage::Full)
     }
 }
 
-fn coverage(write: &Write, grants: &[Grant], ledger: &LedgerName) -> Coverage {
+fn coverage(write: &Write, grants: &[Grant], held: Authority, ledger: &LedgerName) -> Coverage {
     let may = |right, key: &[u8]| {
         grants.iter().any(|grant| grant.allows(right, ledger) && key.starts_with(&grant.key_prefix))
     };
     match write {
+        Write::Put(put)
+            if marks::check_put(held, &put.key, &put.attributes, put.expires_at != 0).is_err() =>
+        {
+            Coverage::None
+        }
+        Write::Delete(delete) if marks::check_delete(held, &delete.key).is_err() => Coverage::None,
         Write::Erase(erase) if may(Right::Erase, &erase.key) => Coverage::Full,
         Write::Delete(delete) if seal::may_replace(grants, ledger, &delete.key) => Coverage::Full,
         Write::Put(put) if seal::may_replace(grants, ledger, &put.key) => Coverage::Full,

@@ -14,6 +14,7 @@ mod intake;
 mod keys;
 mod log;
 mod login;
+mod marks;
 mod model;
 mod plain;
 mod quotas;

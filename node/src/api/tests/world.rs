@@ -4,7 +4,7 @@ use std::{
     net::SocketAddr,
     sync::{
         Arc, Mutex,
-        atomic::{AtomicU64, AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -78,6 +78,7 @@ pub(super) struct Fake {
     pub(super) barriers: AtomicUsize,
     /// What was committed while this node was away: the next barrier applies it.
     pub(super) missed: Mutex<Vec<Request>>,
+    pub(super) is_taking_over: AtomicBool,
     /// What others commit during the next barrier, after its position.
     pub(super) concurrent: Mutex<Vec<Request>>,
     /// The sizes whose certification was started ahead of a read.
@@ -155,6 +156,10 @@ impl Backend for Fake {
             recovered: true,
             ..Default::default()
         }
+    }
+
+    fn is_taking_over(&self) -> bool {
+        self.is_taking_over.load(Ordering::Relaxed)
     }
 
     fn leader_silence(&self) -> Duration {
@@ -325,6 +330,7 @@ impl World {
             pauses: AtomicUsize::new(0),
             renewals: AtomicUsize::new(0),
             silence: Mutex::default(),
+            is_taking_over: AtomicBool::new(false),
             meanwhile: Mutex::default(),
         });
         let written = Arc::new(AtomicU64::new(0));

@@ -1,6 +1,6 @@
 //! Commit: one transaction, exactly once.
 //!
-//! The request is validated, completed (author, meta, and salts where the client sent none) and sequenced.
+//! The request is validated, completed (author, meta, stamp, and salts where the client sent none) and sequenced.
 //! Its outcome is what the block says, on every replica; the response is made from the state after that
 //! block. If the response is lost, or certification takes longer than the caller waits, a retry with the same
 //! idempotency key returns it again.
@@ -122,7 +122,10 @@ impl Api {
             self.backend().pause_batching();
         }
         let reserved = self.charge_write(&request, &checked.ledger, &caller.name).await?;
-        let outcome = self.backend().submit(request, deadline.remaining()).await?;
+        let outcome = match self.admit_marks(&mut request, &mut sent.meta, &checked.ledger).await? {
+            Some(outcome) => outcome,
+            None => self.backend().submit(request, deadline.remaining()).await?,
+        };
         drop(reserved);
         let ledger = || self.written_to(&checked.ledger);
         let (ledger, transaction, size, known) = match outcome {

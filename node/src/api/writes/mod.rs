@@ -3,4 +3,5 @@
 pub(super) mod commit;
 pub(super) mod commit_stream;
 pub(super) mod ledgers;
+mod marks;
 mod same_request;

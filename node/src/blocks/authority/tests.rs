@@ -4,6 +4,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use quorate_core::{
+    access::{Grant, PrincipalRecord, Right, Role},
     block::BlockKey,
     entry::MAX_OPS,
     hash::Hash,
@@ -12,7 +13,6 @@ use quorate_core::{
 };
 use quorate_ledger::{
     apply::apply,
-    block::Write,
     system::{Lineage, LineageLedger},
 };
 
@@ -254,6 +254,30 @@ fn only_the_first_transaction_of_the_cluster_file_is_accepted() {
     assert_eq!(follower.node.state.view().cluster().features, quorate_ledger::features::HARDENING);
     assert!(!first_transaction::is_premature(&follower.node, &other.requests[0]));
     follower.accept(2, &other);
+}
+
+#[test]
+fn the_first_client_cannot_lift_unless_an_earlier_release_founded_the_cluster() {
+    let client = |role| {
+        PrincipalRecord { name: "client".to_owned(), grants: vec![Grant::new(role, "*")] }.encode_to_vec()
+    };
+    let rights_after = |role: Option<Role>| {
+        let follower = Follower::new(|_| ());
+        follower.accept(0, &follower.genesis("test"));
+        let with = |role| {
+            let mut block = follower.first_transaction();
+            let write = block.requests[0].writes.iter_mut().find(|write| write.key == "principals/client");
+            write.unwrap().put.as_mut().unwrap().value = client(role).into();
+            block
+        };
+        follower.refuse(1, &with(Role::Eraser), "the first transaction");
+        follower.accept(1, &role.map_or_else(|| follower.first_transaction(), with));
+        let (view, ledger) = (follower.node.state.view(), LedgerName::new("any").unwrap());
+        [Right::Read, Right::Replace, Right::Approve, Right::Lift]
+            .map(|right| view.cluster().access.may("client", right, &ledger))
+    };
+    assert_eq!(rights_after(None), [true, true, true, false]);
+    assert_eq!(rights_after(Some(Role::Notary)), [true; 4]);
 }
 
 #[test]
