@@ -86,6 +86,7 @@ fn transaction(writes: impl IntoIterator<Item = (Key, Vec<u8>)>) -> TransactionR
         not_after: time,
         request_id: Hash::ZERO,
         author: None,
+        unmarked_authority: Some(quorate_client::Authority::Approve),
         op_count: 0,
         operations,
     }

@@ -1,7 +1,7 @@
 //! Opens a log, and reads the keys of its tree.
 //!
 //! A gateway never marks a write as an amendment, whereas a builder can rewrite the head in no other way. Such a value is damage,
-//! and so is every entry of the transaction that wrote it.
+//! and so is every entry of the transaction that wrote it. The same holds if its author [may not approve](super::authority).
 
 use std::sync::{Arc, OnceLock};
 
@@ -10,11 +10,12 @@ use quorate_core::tree::Frontier;
 use quorate_keys::Key;
 
 use super::descriptor::Descriptor;
-use super::layout;
 use super::succession::{ClosedLog, Succession};
+use super::{authority, layout};
 use crate::error::Error;
 
-/// A transparency log in a ledger. Reading it needs the role `reader`, and changing it the role `notary`.
+/// A transparency log in a ledger. Reading it needs the role `reader`, and changing it the role `notary`, or both
+/// `builder` and `writer`.
 #[derive(Debug, Clone)]
 pub struct Log {
     pub(super) ledger: Ledger,
@@ -78,13 +79,13 @@ impl Log {
     }
 
     pub(super) async fn tree(&self) -> Result<Frontier, Error> {
-        tree_in(self.ledger.get(layout::HEAD, ReadOptions::new()).await?.value.as_ref())
+        tree_in(&self.ledger, self.ledger.get(layout::HEAD, ReadOptions::new()).await?.value.as_ref()).await
     }
 
     /// The tree that a transaction produced, and the ledger's time of that transaction.
     pub(super) async fn batch_at(&self, transaction: LogIndex) -> Result<(Frontier, Micros), Error> {
         let (head, time) = write_at(&self.ledger, &layout::HEAD, transaction).await?;
-        Ok((tree_in(Some(&head))?, time))
+        Ok((tree_in(&self.ledger, Some(&head)).await?, time))
     }
 }
 
@@ -103,7 +104,8 @@ pub(crate) async fn write_at(
 }
 
 /// Decodes a value of the head, which must exist.
-pub(super) fn tree_in(head: Option<&Value>) -> Result<Frontier, Error> {
+pub(super) async fn tree_in(ledger: &Ledger, head: Option<&Value>) -> Result<Frontier, Error> {
     let head = head.filter(|head| !head.is_amendment()).ok_or_else(|| Error::damaged_key(layout::HEAD))?;
+    authority::require_approver(&layout::HEAD, authority::read(ledger, head).await?)?;
     layout::decode_head(&head.value)
 }

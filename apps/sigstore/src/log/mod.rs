@@ -1,5 +1,6 @@
 //! The transparency log.
 
+mod authority;
 pub(crate) mod batch;
 mod client_files;
 pub(crate) mod descriptor;
@@ -12,6 +13,7 @@ pub(crate) mod search;
 pub(crate) mod sequencer;
 pub(crate) mod setup;
 pub(crate) mod signers;
+mod signers_in_force;
 pub(crate) mod succession;
 mod tiles;
 pub(crate) mod verify;

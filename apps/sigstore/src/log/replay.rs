@@ -3,7 +3,8 @@
 //! Each batch must write exactly the tree and the index keys that follow from its entries. Each entry must have a valid signature,
 //! as far as it shows one, by a signer that was registered at the time. Only the head, the signers and the successors may ever be
 //! rewritten, and a successor must close the log at its head with a key that the log has not had.
-//! An amendment of the signers is ignored, as it is by every reader. Any other amendment is a finding.
+//! An amendment of the signers is ignored, as it is by every reader. Any other amendment is a finding, and so is a
+//! descriptor or a head from an author who may not approve.
 
 use std::collections::BTreeMap;
 
@@ -12,22 +13,23 @@ use quorate_core::tree::Frontier;
 use quorate_keys::Key;
 use quorate_keys::registry::{SIGSTORE_ENTRY, SIGSTORE_LOG};
 
+use super::authority;
 use super::batch::Batch;
 use super::descriptor::Descriptor;
 use super::handle::tree_in;
 use super::layout;
-use super::signers::{StoredSigners, decode_signers};
+use super::signers::StoredSigners;
+use super::signers_in_force::SignersInForce;
 use super::succession::Succession;
 use crate::error::Error;
 use crate::format::entry::Entry;
-use crate::signer::registry::Signers;
 use crate::signer::report::Signer;
 
 /// The state of a log after the transactions that have been checked.
 #[derive(Debug, Clone, Default)]
 pub struct Replay {
     tree: Frontier,
-    signers: Signers,
+    signers: SignersInForce,
     keys: Option<Succession>,
 }
 
@@ -37,11 +39,11 @@ impl Replay {
         let mut replay = Self::default();
         let Some(last) = next.previous() else { return Ok(replay) };
         if let Some(head) = ledger.get(layout::HEAD, ReadOptions::new().at(last)).await?.value {
-            replay.tree = tree_in(Some(&head))?;
+            replay.tree = tree_in(ledger, Some(&head)).await?;
         }
         let signers = ledger.get(layout::SIGNERS, ReadOptions::new().at(last)).await?;
         if let Some(stored) = StoredSigners::resolve(ledger, &signers).await? {
-            replay.signers = stored.signers;
+            replay.signers = stored.signers.into();
         }
         replay.keys = Succession::read(ledger, ReadOptions::new().at(last)).await?;
         Ok(replay)
@@ -50,7 +52,7 @@ impl Replay {
     /// Checks the next transaction, which must include its values. Every error is a finding.
     pub fn apply(&mut self, transaction: &TransactionRecord) -> Result<(), Error> {
         let mut writes = log_writes(transaction)?;
-        let signers = writes.remove(&layout::SIGNERS).map(|value| decode_signers(&value)).transpose()?;
+        writes.remove(&layout::SIGNERS);
         if let Some(value) = writes.remove(&layout::DESCRIPTOR) {
             self.keys = Some(Succession::new(Descriptor::decode(&value)?, transaction.index));
         }
@@ -84,8 +86,10 @@ impl Replay {
             }
             self.tree = batch.tree;
         }
-        if let Some(signers) = signers {
-            self.signers = signers;
+        let signers = transaction.operations.iter().find(|it| it.key == layout::SIGNERS.as_ref());
+        if let Some(value) = signers.and_then(|it| it.value.as_ref()).filter(|value| !value.is_amendment()) {
+            self.signers.put(value, authority::within(transaction, value)?);
+            self.signers.get()?;
         }
         Ok(())
     }
@@ -94,7 +98,7 @@ impl Replay {
         let entry = Entry::parse(body)?;
         entry.verify_digest_signature()?;
         for credential in entry.credentials() {
-            let standing = self.signers.standing_on_admission(credential, transaction.time);
+            let standing = self.signers.get()?.standing_on_admission(credential, transaction.time);
             if standing.names().is_empty() {
                 let signer = Signer { credential: credential.clone(), standing };
                 return Err(Error::SignerRefused(format!("it is signed by {signer}")));
@@ -124,6 +128,9 @@ fn log_writes(transaction: &TransactionRecord) -> Result<BTreeMap<Key, Vec<u8>>,
         let value = value.ok_or_else(|| {
             Error::Damaged(format!("{key} was overwritten, amended, deleted, erased or set to expire"))
         })?;
+        if [layout::DESCRIPTOR, layout::HEAD].contains(&key) {
+            authority::require_approver(&key, authority::within(transaction, value)?)?;
+        }
         writes.insert(key, value.value.to_vec());
     }
     Ok(writes)

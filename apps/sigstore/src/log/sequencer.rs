@@ -20,6 +20,7 @@ use quorate_time::clock::now;
 use serde_json::json;
 use tokio::sync::{mpsc, oneshot};
 
+use super::authority::approval;
 use super::batch::Batch;
 use super::descriptor::Descriptor;
 use super::handle::{Log, tree_in};
@@ -125,7 +126,8 @@ impl Sequencer {
         let log = self.log();
         // One read, so that the tree is not one that a successor has extended.
         let reads = log.ledger.get_many(&[layout::HEAD, layout::SUCCESSORS], ReadOptions::new()).await?;
-        let (tree, keys) = (tree_in(reads[0].value.as_ref())?, log.opened.updated(&reads[1])?);
+        let tree = tree_in(&log.ledger, reads[0].value.as_ref()).await?;
+        let keys = log.opened.updated(&reads[1])?;
         Ok(self.log.signing_key(&keys, log.cut_off(&keys).await?)?.sign(&tree))
     }
 }
@@ -282,7 +284,8 @@ impl Worker {
             .fold(Transaction::new(), Transaction::precondition);
         let head_position = batch.writes.keys().take_while(|key| **key != layout::HEAD).count();
         for (key, value) in std::mem::take(&mut batch.writes) {
-            transaction = transaction.put_reserved(key, value, PutOptions::new());
+            let options = if key == layout::HEAD { approval() } else { PutOptions::new() };
+            transaction = transaction.put_reserved(key, value, options);
         }
         let committed = self.log.log.ledger.commit(transaction).await?;
         // The revision is proven, whereas the evaluation of preconditions is not.

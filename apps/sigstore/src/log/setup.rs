@@ -7,10 +7,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use quorate_client::files::{create_directory, read_text, write_secret};
-use quorate_client::{Client, Precondition, PutOptions, Transaction};
+use quorate_client::{Client, Precondition, Transaction};
 use quorate_core::tree::Frontier;
 use quorate_signature::SecretKey;
 
+use super::authority::approval;
 use super::client_files::{self, ClientFiles};
 use super::descriptor::Descriptor;
 use super::handle::Log;
@@ -88,7 +89,7 @@ impl Setup {
             [(layout::DESCRIPTOR, descriptor.encode()), (layout::HEAD, layout::encode_head(&Frontier::new()))]
         {
             let unwritten = Precondition::at_revision(key.clone(), 0);
-            transaction = transaction.put_reserved(key, value, PutOptions::new()).precondition(unwritten);
+            transaction = transaction.put_reserved(key, value, approval()).precondition(unwritten);
         }
         // Outside signers can be registered before there is a log.
         if !has_signers(&ledger).await? {

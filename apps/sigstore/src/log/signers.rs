@@ -1,14 +1,18 @@
 //! Reads, changes and seals the key that holds a log's signers.
 //!
 //! Replacing a sealed key needs an entitled principal and, in a hardened cluster, its signature. Amending the key can need neither,
-//! so every reader uses the newest value that is not an amendment, and every change starts from that value.
+//! so every reader ignores amendments. The other writes since the last lift [decide](super::signers_in_force) which signers are in
+//! force, and every change starts from those.
 
 use futures::TryStreamExt as _;
-use quorate_client::{Client, Ledger, Precondition, PutOptions, Read, ReadOptions, Transaction, Value};
+use quorate_client::{
+    Authority, Client, Ledger, Mark, Precondition, PutOptions, Read, ReadOptions, Transaction, Value,
+};
 use quorate_core::seal::seal_key;
 
 use super::handle::Log;
-use super::layout;
+use super::signers_in_force::{SignersInForce, damaged, decode_signers};
+use super::{authority, layout};
 use crate::error::{Error, is_conflict};
 use crate::format::json;
 use crate::signer::registry::Signers;
@@ -62,14 +66,17 @@ impl SignerRegistry {
     }
 
     /// Changes and seals the signers atomically, and returns the result. No gateway appends an entry under the old rules afterwards.
+    ///
+    /// A change that ends or postpones an untrust is marked as a lift, which requires the role `notary`.
     pub async fn change_signers(
         &self,
         change: impl Fn(&mut Signers) -> Result<(), Error>,
     ) -> Result<Signers, Error> {
         loop {
-            let StoredSigners { mut signers, revision } = StoredSigners::read(&self.ledger).await?;
+            let stored = StoredSigners::read(&self.ledger).await?;
+            let mut signers = stored.signers.clone();
             change(&mut signers)?;
-            match self.ledger.commit(with_signers(Transaction::new(), &signers, revision)).await {
+            match self.ledger.commit(stored.replace(Transaction::new(), &signers)).await {
                 Ok(_) => return Ok(signers),
                 Err(error) if is_conflict(&error) => {}
                 Err(error) => return Err(error.into()),
@@ -79,18 +86,18 @@ impl SignerRegistry {
 
     /// Replaces the signers if they are still `from`, and returns whether they were.
     pub async fn replace_signers(&self, from: &Signers, to: &Signers) -> Result<bool, Error> {
-        let StoredSigners { signers, revision } = StoredSigners::read(&self.ledger).await?;
-        if signers != *from {
+        let stored = StoredSigners::read(&self.ledger).await?;
+        if stored.signers != *from {
             return Ok(false);
         }
-        match self.ledger.commit(with_signers(Transaction::new(), to, revision)).await {
+        match self.ledger.commit(stored.replace(Transaction::new(), to)).await {
             Ok(_) => Ok(true),
             Err(error) if is_conflict(&error) => Ok(false),
             Err(error) => Err(error.into()),
         }
     }
 
-    /// Every list of signers that was ever in force, newest first. An erased one is an error, because it could hide a removal.
+    /// Every list of signers that was ever written, newest first. An erased one is an error, because it could hide a removal.
     pub async fn revisions(&self) -> Result<Vec<Signers>, Error> {
         let mut history =
             self.ledger.history(layout::SIGNERS).options(ReadOptions::new().linearizable()).stream();
@@ -124,14 +131,7 @@ pub(super) async fn create_ledger(client: &Client, name: &str) -> Result<Ledger,
 }
 
 pub(super) fn with_empty_signers(transaction: Transaction) -> Transaction {
-    with_signers(transaction, &Signers::default(), 0)
-}
-
-fn with_signers(transaction: Transaction, signers: &Signers, replaced_revision: u64) -> Transaction {
-    transaction
-        .put_reserved(layout::SIGNERS, json::encode(signers), PutOptions::new())
-        .seal(layout::SIGNERS)
-        .precondition(Precondition::at_revision(layout::SIGNERS, replaced_revision))
+    StoredSigners { signers: Signers::default(), revision: 0 }.replace(transaction, &Signers::default())
 }
 
 impl Log {
@@ -185,30 +185,48 @@ impl StoredSigners {
     pub(super) async fn resolve(ledger: &Ledger, read: &Read<Option<Value>>) -> Result<Option<Self>, Error> {
         let Some(written) = read.written else { return Ok(None) };
         let revision = written.revision.get();
-        if let Some(value) = read.value.as_ref().filter(|value| !value.is_amendment()) {
+        if let Some(value) = read.value.as_ref().filter(|value| !value.is_amendment())
+            && authority::read(ledger, value).await? == Authority::Lift
+        {
             return Ok(Some(Self { signers: decode_signers(&value.value)?, revision }));
         }
         let mut history =
             ledger.history(layout::SIGNERS).options(ReadOptions::new().at(written.index)).stream();
+        let mut writes = Vec::new();
         while let Some(write) = history.try_next().await? {
-            // Skipping a deleted, erased or expiring value could lift an untrust that it held.
-            let value = write.value.ok_or_else(damaged)?;
-            if value.is_amendment() {
-                continue;
+            match write.value {
+                // Skipping an erased value could lift an untrust that it held.
+                None if write.erased_at.is_some() => return Err(damaged()),
+                None => writes.push(None),
+                Some(value) if value.is_amendment() => {}
+                Some(value) => {
+                    let authority = authority::read(ledger, &value).await?;
+                    writes.push(Some((value, authority)));
+                    if authority == Authority::Lift {
+                        break;
+                    }
+                }
             }
-            if write.expires_at.is_some() {
-                return Err(damaged());
-            }
-            return Ok(Some(Self { signers: decode_signers(&value.value)?, revision }));
         }
-        Ok(None)
+        if writes.is_empty() {
+            return Ok(None);
+        }
+        let mut in_force = SignersInForce::default();
+        for write in writes.iter().rev() {
+            match write {
+                Some((value, authority)) => in_force.put(value, *authority),
+                None => in_force.delete(),
+            }
+        }
+        Ok(Some(Self { signers: in_force.get()?.clone(), revision }))
     }
-}
 
-pub(super) fn decode_signers(value: &[u8]) -> Result<Signers, Error> {
-    serde_json::from_slice(value).map_err(|_| damaged())
-}
-
-fn damaged() -> Error {
-    Error::damaged_key(layout::SIGNERS)
+    /// Adds the writes that replace these signers, unless they have changed since.
+    fn replace(&self, transaction: Transaction, signers: &Signers) -> Transaction {
+        let mark = if signers.lifts(&self.signers) { Mark::Lift } else { Mark::Approval };
+        transaction
+            .put_reserved(layout::SIGNERS, json::encode(signers), PutOptions::new().mark(mark))
+            .seal(layout::SIGNERS)
+            .precondition(Precondition::at_revision(layout::SIGNERS, self.revision))
+    }
 }

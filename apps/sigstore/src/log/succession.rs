@@ -9,6 +9,7 @@ use quorate_core::tree::Frontier;
 use quorate_keys::Key;
 use serde::{Deserialize, Serialize};
 
+use super::authority;
 use super::descriptor::{Descriptor, Stored};
 use super::layout::{self, written_once};
 use crate::error::Error;
@@ -59,6 +60,7 @@ impl Succession {
             return Ok(None);
         }
         let first = written_once(layout::DESCRIPTOR, reads[0].value.clone())?;
+        authority::require_approver(&layout::DESCRIPTOR, authority::read(ledger, &first).await?)?;
         Self::new(Descriptor::decode(&first.value)?, first.index).updated(&reads[1]).map(Some)
     }
 

@@ -90,10 +90,16 @@ impl View {
                 sleep(TURN_POLL).await;
                 continue;
             }
-            let stored = StoredSigners::require(&log.ledger, &reads[1]).await?;
+            // Competing sequencers refresh after every lost race, and resolving the signers can take further reads.
+            let stored = match &reads[1].value {
+                Some(value) if value.revision.get() == self.signers_revision => {
+                    StoredSigners { signers: self.signers.clone(), revision: self.signers_revision }
+                }
+                _ => StoredSigners::require(&log.ledger, &reads[1]).await?,
+            };
             let keys = self.keys.updated(&reads[3])?;
             *self = Self {
-                tree: tree_in(Some(head))?,
+                tree: tree_in(&log.ledger, Some(head)).await?,
                 signers: stored.signers,
                 cut_off: log.cut_off(&keys).await?,
                 keys,

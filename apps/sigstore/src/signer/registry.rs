@@ -220,6 +220,22 @@ impl Signers {
             .ok_or_else(|| Error::invalid("signer", format!("{signer} is not untrusted")))
     }
 
+    /// Whether an untrust of `earlier` is missing here, or begins later.
+    pub(crate) fn lifts(&self, earlier: &Self) -> bool {
+        earlier
+            .untrusted
+            .iter()
+            .any(|(signer, since)| self.untrusted.get(signer).is_none_or(|own| own > since))
+    }
+
+    /// Undoes what [`Self::lifts`] finds.
+    pub(crate) fn keep_untrusts_of(&mut self, earlier: &Self) {
+        for (signer, since) in &earlier.untrusted {
+            let own = self.untrusted.entry(signer.clone()).or_insert(*since);
+            *own = (*own).min(*since);
+        }
+    }
+
     /// Repeats the untrusts and removals in a sequence of earlier revisions, but nothing that admits a signer, and withdraws the
     /// trusted roots that they replaced. Describes each change.
     pub fn restrict_as(&mut self, revisions: &[Self]) -> Vec<String> {

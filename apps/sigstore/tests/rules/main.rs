@@ -3,6 +3,7 @@
 #![expect(clippy::disallowed_methods, reason = "tests write keys as other clients would")]
 
 mod attestations;
+mod authority;
 mod forms;
 mod identities;
 mod instance;
