@@ -7,8 +7,9 @@ use quorate_notary::{Artifacts, NotarizeOptions, Notary, Requirements, Source};
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let file = std::env::args_os().nth(1).ok_or("usage: notarize FILE")?;
     // Connects like the command line, with the default context and the QUORATE_* variables.
-    let client = Context::current()?.connect()?;
-    let notary = Notary::new(client.ledger("default"));
+    let context = Context::current()?;
+    let client = context.connect()?;
+    let notary = Notary::new(client.ledger(context.ledger_name()));
 
     let artifacts = Artifacts::hash([Source::Path(file.into())]).await?;
     notary.notarize(&artifacts, &NotarizeOptions::default()).await?;

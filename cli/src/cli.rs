@@ -3,6 +3,7 @@
 mod examples;
 mod groups;
 mod help;
+mod scope;
 mod suggestions;
 
 use std::env;
@@ -48,8 +49,7 @@ impl Cli {
     /// Parses the arguments and the environment variables of this process.
     pub(crate) fn from_process() -> Result<Self, clap::Error> {
         let mut command = without_empty_variables(Self::command(), &Variable::is_empty);
-        let (mut cli, matches) = Self::from_words(&mut command, &env::args_os().collect::<Vec<_>>())?;
-        cli.global.note_flags(&matches);
+        let (cli, matches) = Self::from_words(&mut command, &env::args_os().collect::<Vec<_>>())?;
         verbose::start(&cli.global, &command, &matches);
         Ok(cli)
     }
@@ -66,8 +66,13 @@ impl Cli {
             }
             Err(error) => parse_without_short_verbose(words).ok_or_else(|| with_suggestion(error, words))?,
         };
-        let cli = Self::from_arg_matches(&matches).map_err(|error| error.format(command))?;
+        let mut cli = Self::from_arg_matches(&matches).map_err(|error| error.format(command))?;
         check_output_format(cli.global.output, command, &matches)?;
+        let (typed, (innermost, path)) = (scope::typed(command, &matches), selected(command, &matches));
+        if let Some(message) = scope::ignored(command, innermost, &path.join(" "), &typed) {
+            return Err(clap::Error::raw(ErrorKind::ArgumentConflict, message).with_cmd(command));
+        }
+        cli.global.note_flags(typed);
         Ok((cli, matches))
     }
 
@@ -193,6 +198,9 @@ fn parts(error: &clap::Error) -> (String, String) {
 
 #[cfg(test)]
 mod help_tests;
+#[cfg(feature = "server")]
+#[cfg(test)]
+mod scope_tests;
 #[cfg(feature = "server")]
 #[cfg(test)]
 mod tests;

@@ -34,7 +34,6 @@ pub(crate) struct SourceArgs {
 
 impl SourceArgs {
     pub(crate) async fn open(&self, session: &Session) -> Result<Source, CliError> {
-        require_proofs(session)?;
         let trail = self.trail.open(&session.ledger).await?;
         if self.since.is_some() && trail.members_between(self.since, None).count() == trail.members().len() {
             session.output.hint(
@@ -47,7 +46,6 @@ impl SourceArgs {
 
 impl LocalCopy {
     pub(crate) async fn target(&self, session: &Session) -> Result<Target, CliError> {
-        require_proofs(session)?;
         if let Some(file) = &self.database {
             return Ok(Target::Sqlite(file.clone()));
         }
@@ -102,13 +100,6 @@ pub(crate) fn require_cluster(archives: &ArchiveArgs) -> Result<(), CliError> {
             "leave out --offline, or query an existing copy with the database's own client",
         )),
     }
-}
-
-pub(crate) fn require_proofs(session: &Session) -> Result<(), CliError> {
-    if session.verify {
-        return Ok(());
-    }
-    Err(CliError::usage("a copy holds only verified rows", "leave out --no-verify"))
 }
 
 pub(crate) async fn update(

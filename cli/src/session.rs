@@ -31,9 +31,11 @@ const MAX_LISTED_CONTACTS: usize = 10;
 pub(crate) struct Session {
     pub(crate) client: Client,
     pub(crate) trust: Arc<dyn TrustStore>,
-    /// The ledger that `--ledger` names.
+    /// The selected ledger.
     pub(crate) ledger: Ledger,
     pub(crate) ledger_name: String,
+    /// Whether a flag, a variable or the context names that ledger. If not, it is `default`.
+    pub(crate) is_ledger_chosen: bool,
     pub(crate) output: Output,
     /// Whether proofs are checked.
     pub(crate) verify: bool,
@@ -151,7 +153,15 @@ impl Session {
     pub(crate) fn for_ledger(&self, name: &str) -> Self {
         let (client, trust) = (self.client.clone(), Arc::clone(&self.trust));
         let (ledger, ledger_name) = (client.ledger(name), name.to_owned());
-        Self { client, trust, ledger, ledger_name, output: self.output, verify: self.verify }
+        Self {
+            client,
+            trust,
+            ledger,
+            ledger_name,
+            is_ledger_chosen: true,
+            output: self.output,
+            verify: self.verify,
+        }
     }
 
     /// Sets up a client. It connects with its first call.
@@ -191,7 +201,8 @@ impl Session {
         let ledger_name = global.ledger_name()?.to_string();
         verbose::log(&format!("ledger: {ledger_name}"));
         let ledger = client.ledger(&ledger_name);
-        Ok(Self { client, trust, ledger, ledger_name, output, verify: !global.no_verify })
+        let is_ledger_chosen = settings.ledger.is_some();
+        Ok(Self { client, trust, ledger, ledger_name, is_ledger_chosen, output, verify: !global.no_verify })
     }
 
     /// How this session reads: now, or as of a log index.

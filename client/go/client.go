@@ -14,6 +14,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/client/go/internal/formats"
@@ -36,6 +37,8 @@ type Client struct {
 	renewer *login.Renewer
 	// ledgers maps a name to its *Ledger.
 	ledgers sync.Map
+	// isRestoreSettled is set once it is proven that the cluster was never restored, or that its restore is accepted.
+	isRestoreSettled atomic.Bool
 
 	stop       context.CancelFunc
 	background sync.WaitGroup
@@ -124,7 +127,7 @@ func (c *Client) Ledger(name string) *Ledger {
 	return ledger.(*Ledger)
 }
 
-// DefaultLedger returns the ledger "default" or, with [FromEnvironment], the one that QUORATE_LEDGER names.
+// DefaultLedger returns the ledger "default" or, with [FromEnvironment], the one that QUORATE_LEDGER or the saved context names.
 func (c *Client) DefaultLedger() *Ledger { return c.Ledger(cmp.Or(c.options.Ledger, "default")) }
 
 // withTimeout applies the client's timeout unless the caller has set a deadline.

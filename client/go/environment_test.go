@@ -108,6 +108,21 @@ func TestSettingsAsPeopleSaveThem(t *testing.T) {
 	equal(t, strings.Contains(log.String(), "will not detect a rollback"), true)
 }
 
+func TestAContextRemembersItsLedger(t *testing.T) {
+	c := testcluster.Shared.With(t)
+	file := savedContext(t, c) + "/.config/quorate/contexts.toml"
+	ledger := func() string {
+		client := must(quorate.New(quorate.FromEnvironment())).or(t)
+		defer client.Close()
+		return client.DefaultLedger().Name()
+	}
+	equal(t, ledger(), "default")
+	t.Setenv("QUORATE_CONFIG", writeFile(t, "contexts", append(must(os.ReadFile(file)).or(t), "ledger = \"builds\"\n"...)))
+	equal(t, ledger(), "builds")
+	t.Setenv("QUORATE_LEDGER", "packages")
+	equal(t, ledger(), "packages")
+}
+
 func TestInvalidSettings(t *testing.T) {
 	c := testcluster.Shared.With(t)
 	savedContext(t, c)

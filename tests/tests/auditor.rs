@@ -108,8 +108,7 @@ async fn an_auditor_with_a_key_is_a_witness() {
 
 async fn a_policy_can_require_its_cosignature(cluster: &Cluster) {
     let directory = cluster.path().join("audit");
-    let mut key =
-        cluster.command("auditor", &["audit", "key", "--name", "auditor.example/one", "-o", "json"]);
+    let mut key = Shell::of(cluster).command(["audit", "key", "--name", "auditor.example/one", "-o", "json"]);
     let made = process::output(key.arg("--dir").arg(&directory), LIMIT);
     let document: serde_json::Value = serde_json::from_slice(&made.stdout).unwrap();
     let vkey = document["vkey"].as_str().unwrap();
@@ -139,7 +138,7 @@ async fn a_policy_can_require_its_cosignature(cluster: &Cluster) {
 
 fn it_witnesses_logs_that_it_does_not_recompute(cluster: &Cluster) {
     let directory = cluster.path().join("witness");
-    let mut key = cluster.command("auditor", &["audit", "key", "--name", "witness.example/w"]);
+    let mut key = Shell::of(cluster).command(["audit", "key", "--name", "witness.example/w"]);
     assert!(process::output(key.arg("--dir").arg(&directory), LIMIT).status.success());
     let [port, ..] = free_ports::<1>();
     let listen = SocketAddr::from(([127, 0, 0, 1], port));

@@ -138,3 +138,28 @@ fn another_cluster_gets_nothing_from_the_context() {
     assert_says(&by_context(&["context", "remove", "own"]), 0, &["own is removed"]);
     assert_says(&by_context(&["get", "k"]), 2, &["no cluster is set"]);
 }
+
+#[test]
+fn a_context_remembers_its_ledger() {
+    let (own, other) = (Cluster::start(1), Cluster::start(1));
+    let config = own.path().join("contexts.toml");
+    let shell = Shell::of(&own).operator().with("QUORATE_CONFIG", config.clone());
+    assert_says(&shell.script("quorate context add own --ledger 'team-*'"), 2, &["one ledger"]);
+    assert_says(&shell.script("quorate ledger create builds && quorate context add own -l builds"), 0, &[]);
+    for command in ["list", "show", "show own"] {
+        let shown = shell.script(&format!("quorate context {command} -o json")).document();
+        assert_eq!(shown["contexts"][0]["ledger"], "builds", "{command}");
+    }
+    let written =
+        |shell: &Shell, more: &str| shell.script(&format!("quorate put k v -o json {more}")).document();
+    assert_eq!(written(&shell, "")["ledger"], "builds");
+    assert_eq!(written(&shell, "-l default")["ledger"], "default");
+    assert_eq!(written(&shell.clone().with("QUORATE_LEDGER", "default"), "")["ledger"], "default");
+    assert_eq!(written(&Shell::of(&other).with("QUORATE_CONFIG", config), "")["ledger"], "default");
+
+    // Only a flag is a mistake where it has no effect, and a grant never takes its ledger from the context.
+    let by_variables = shell.clone().with("QUORATE_LEDGER", "builds").with("QUORATE_MAX_AGE", "1m");
+    assert_says(&by_variables.script("quorate ledger list"), 0, &[]);
+    assert_says(&shell.script("quorate ledger list -l builds"), 2, &["--ledger would have no effect"]);
+    assert_says(&shell.script("quorate access add ci --role writer"), 2, &["--ledger is missing"]);
+}

@@ -46,6 +46,43 @@ fn start_with_clocks(ahead_s: &[i64]) -> Cluster {
 }
 
 #[test]
+fn a_receipt_must_meet_the_options_and_have_an_entitled_author() {
+    let cluster = Cluster::start(1);
+    let shell = Shell::of(&cluster).operator();
+    expect(&shell, 0, "echo 1 >app && quorate notarize app --receipt-dir r && cp r/*.tlog-proof app.proof");
+    let verify = "quorate verify app --receipt app.proof";
+    let skewed = |seconds| {
+        shell.clone().with("LD_PRELOAD", skew::library(&cluster.path())).with("QUORATE_SKEW_S", seconds)
+    };
+    let later = skewed("3600");
+    expect(&later, 0, &format!("{verify} && {verify} --max-age 2h --ledger default"));
+    assert!(expect(&later, 10, &format!("{verify} --max-age 50m")).contains("s ago"));
+    expect(&later, 10, &format!("QUORATE_MAX_AGE=50m {verify}"));
+    expect(&later, 0, "QUORATE_MAX_AGE=50m quorate verify --receipt app.proof");
+    expect(&later, 10, "quorate verify --receipt app.proof --max-age 50m");
+    assert!(expect(&skewed("-3600"), 10, &format!("{verify} --max-age 1m")).contains("in the future"));
+    assert!(expect(&shell, 10, &format!("{verify} --ledger builds")).contains("of the ledger default"));
+
+    let key = "$(sha256sum <app | cut -c-64)";
+    expect(&shell, 0, &format!("quorate get {key} --raw --receipt app.proof >record && {verify}"));
+    expect(
+        &shell,
+        0,
+        "quorate access add logs --role writer --ledger default --out logs.key && quorate access close --yes",
+    );
+    let put = format!("quorate put {key} --file record --receipt app.proof");
+    expect(&shell, 0, &format!("{put} && {verify}"));
+    assert!(
+        expect(&shell, 4, &format!("{put} --api-key-file logs.key && {verify}"))
+            .contains("no role that may approve")
+    );
+    assert!(
+        expect(&shell, 4, &format!("quorate get {key} --receipt app.proof && {verify}"))
+            .contains("does not show")
+    );
+}
+
+#[test]
 fn authenticate_refuses_an_old_proof_by_default() {
     let cluster = Cluster::start(1);
     let later =

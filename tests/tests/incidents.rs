@@ -57,10 +57,7 @@ fn the_commands_of_the_page_work() {
             "pkg:deb/debian/libsquash5@5.6.0",
             "a packager's revision of that version is recorded: pkg:deb/debian/libsquash5@5.6.0-1",
         ),
-        (
-            "pkg:npm/example-carousel",
-            "the recorded versions are 4.0.0; to cover all versions, write 'pkg:npm/example-carousel@*'",
-        ),
+        ("pkg:npm/example-carousel@5.0.0", "the recorded versions are 4.0.0"),
         ("pkg:pypi/example_carousel@4.0.0", "a similar name is recorded: pkg:npm/example-carousel@4.0.0"),
         ("pkg:npm/example-carousel@4.0.0 --ledger other", "repeat the command with --ledger default"),
         ("tool.tar --database tool.tar/copy.db", "what it stops is not listed"),
@@ -68,4 +65,51 @@ fn the_commands_of_the_page_work() {
         let ran = run(&shell, 0, &format!("quorate untrust {arguments}"));
         assert!(ran.stderr.contains(warning), "{arguments}: {}", ran.stderr);
     }
+}
+
+#[test]
+fn a_withdrawal_that_would_stop_nothing_fails_before_it_writes() {
+    let cluster = Cluster::start(1);
+    let shell = Shell::of(&cluster).operator();
+    run(
+        &shell,
+        0,
+        r#"echo 1 >app; echo 2 >tool; echo 3 >later; echo 4 >own
+        echo '{"bomFormat":"CycloneDX","specVersion":"1.6","components":[{"name":"a","purl":"pkg:npm/part@1.0.0"}]}' >app.json
+        sed s/@1.0.0// app.json >unversioned.json
+        echo '{"id":"MAL-0000-1","modified":"2026-01-05T00:00:00Z","affected":[{"package":{"ecosystem":"npm","name":"x"},"versions":["1"]}]}' >feed.json
+        quorate ledger create builds && quorate notarize app --sbom app.json -l builds && quorate notarize tool -l builds &&
+        for i in $(seq 20); do quorate put 00/$i v -l builds && quorate put app/$i v || exit; done"#,
+    );
+    let refused = |command: &str, words: &str| {
+        let size = || run(&shell, 0, "quorate checkpoint -o json").document()["size"].clone();
+        let (before, ran) = (size(), run(&shell, 2, &format!("quorate {command}")));
+        assert!(ran.stderr.contains(words), "{command}: {}", ran.stderr);
+        assert!(before.is_string() && size() == before, "{command}");
+    };
+    refused("untrust pkg:npm/part -l default", "'pkg:npm/part@*'");
+    refused("unsupport pkg:npm/part -l default --dry-run", "'pkg:npm/part@*'");
+    refused("untrust 'pkg:npm/part@*' -l default --attr ticket=7", "would have no effect");
+    // All records are elsewhere.
+    refused("untrust later", "--ledger builds");
+    refused("advisory import feed.json", "--ledger builds");
+
+    // With records in both ledgers, only a match elsewhere counts.
+    run(&shell, 0, "quorate notarize own && quorate untrust later && quorate advisory import feed.json");
+    for arguments in ["tool", "own tool", "tool --dry-run", "'pkg:npm/part@*'"] {
+        refused(&format!("untrust {arguments}"), "--ledger builds");
+    }
+    run(
+        &shell,
+        0,
+        "quorate access add limited --role notary --ledger default --out limited.key && quorate access close --yes",
+    );
+    run(&shell, 0, "quorate untrust app --api-key-file limited.key");
+    run(&shell, 0, "QUORATE_LEDGER=default quorate untrust tool && quorate authenticate tool -l builds");
+
+    run(&shell, 0, "quorate context add builds -l builds && quorate untrust tool sbom://unversioned.json");
+    run(&shell, 20, "quorate authenticate tool -l builds --detailed-exit-codes");
+    run(&shell, 20, "quorate authenticate pkg:npm/part -l builds --detailed-exit-codes");
+    run(&shell, 0, "quorate notarize pkg:npm/bare && quorate untrust 'pkg:npm/bare@*'");
+    run(&shell, 20, "quorate authenticate pkg:npm/bare --detailed-exit-codes");
 }

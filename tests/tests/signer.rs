@@ -203,7 +203,7 @@ fn an_epoch_that_began_without_the_signer_is_signed_after_a_restart() {
     cluster.start_all();
     cluster.new_node();
     drop(signer);
-    for line in ["member promote 2 --wait 1s", "ledger create later --no-verify"] {
+    for line in ["member promote 2 --wait 1s", "ledger create later"] {
         let size = || cluster.metric(1, &["quorate_ledger_size", "_system"]);
         let before = size();
         let ran = shell.clone().operator().script(&format!("quorate {line} --timeout 2s"));

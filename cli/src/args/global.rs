@@ -1,9 +1,10 @@
-//! The options that all commands take, and their variables.
+//! The global options, and their variables.
 //!
 //! Contract: a flag goes before its variable, and both go before the context. What is set in none of them is an error that
 //! names all three, except where `--help` shows a default. Endpoints that are given together with the policy or the authority of
 //! another cluster take no identity and no policy from the context.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -69,7 +70,7 @@ pub(crate) struct Global {
     #[arg(long, global = true, env = "QUORATE_EVIDENCE_DIR", value_name = "DIR")]
     pub(crate) evidence_dir: Option<PathBuf>,
 
-    /// Ledger to use [default: default]
+    /// Ledger to use [default: that of the context, or default]
     #[arg(
         long,
         short = 'l',
@@ -126,18 +127,9 @@ pub(crate) struct Global {
     #[arg(long, global = true)]
     pub(crate) plaintext: bool,
 
+    /// The long names of the options that were given as flags, including those of the command.
     #[arg(skip)]
-    pub(crate) flags: Flags,
-}
-
-/// Which options were given as flags. Variables apply to many commands, so one that a command ignores is no mistake.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Flags {
-    pub(crate) ledger: bool,
-    pub(crate) api_key_file: bool,
-    pub(crate) certificate: bool,
-    /// Any of the settings that a context holds.
-    pub(crate) settings: bool,
+    pub(super) flags: BTreeSet<String>,
 }
 
 /// A name; or the beginning of names and `*`, where a command is about several ledgers.
@@ -160,11 +152,34 @@ impl Global {
 
     /// The one ledger to use.
     pub(crate) fn ledger_name(&self) -> Result<LedgerName, CliError> {
-        let name = self.ledger.as_deref().unwrap_or(DEFAULT_LEDGER);
-        LedgerName::new(name).map_err(|_| {
+        self.chosen_ledger()?.map_or_else(|| LedgerName::new(DEFAULT_LEDGER).map_err(CliError::other), Ok)
+    }
+
+    /// The ledger that the flag, the variable or the context names.
+    pub(crate) fn chosen_ledger(&self) -> Result<Option<LedgerName>, CliError> {
+        match self.given_ledger()? {
+            None => Ok(self.settings()?.ledger),
+            given => Ok(given),
+        }
+    }
+
+    /// The ledger that the flag or the variable names.
+    pub(crate) fn given_ledger(&self) -> Result<Option<LedgerName>, CliError> {
+        let Some(name) = &self.ledger else { return Ok(None) };
+        LedgerName::new(name).map(Some).map_err(|_| {
             let next = "`quorate ledger list` lists the ledgers; only `quorate access` takes several at once";
             CliError::usage(format!("--ledger {name}: this command uses one ledger"), next)
         })
+    }
+
+    /// The same settings for a command that is about no single ledger, whatever the variable says.
+    pub(crate) fn without_ledger(&self) -> Self {
+        Self { ledger: None, ..self.clone() }
+    }
+
+    /// The same settings with another client certificate.
+    pub(crate) fn with_certificate(&self, cert: PathBuf, key: PathBuf) -> Self {
+        Self { cert: Some(cert), cert_key: Some(key), ..self.clone() }
     }
 
     /// The settings in use: flags and variables over the selected context.
@@ -229,7 +244,20 @@ impl Global {
         // Commands that need a policy refuse the empty path, and name the variable. The others are not affected.
         let is_empty = policy.is_empty() && variables::POLICY.read().is_err();
         let policy = if is_empty { vec![PathBuf::new()] } else { policy };
-        Overrides { context, endpoints, policy, cacert, api_key_file, cert, cert_key, trust_dir, plaintext }
+        // A pattern is refused by the commands that need one ledger.
+        let ledger = self.given_ledger().ok().flatten();
+        Overrides {
+            ledger,
+            context,
+            endpoints,
+            policy,
+            cacert,
+            api_key_file,
+            cert,
+            cert_key,
+            trust_dir,
+            plaintext,
+        }
     }
 }
 
@@ -291,7 +319,7 @@ mod tests {
 
     #[test]
     fn several_ledgers_are_for_commands_that_say_so() {
-        assert_eq!(parse(&[]).ledger_name().unwrap().as_str(), "default");
+        assert_eq!(parse(&[]).given_ledger().unwrap(), None);
         assert_eq!(parse(&["-l", "builds"]).ledger_name().unwrap().as_str(), "builds");
         for several in ["*", "team-*"] {
             let global = parse(&["-l", several]);

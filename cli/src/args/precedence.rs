@@ -1,47 +1,38 @@
 //! Resolves options that compete, by whether they came from a flag or from a variable.
 
-use clap::ArgMatches;
-use clap::parser::ValueSource;
+use std::collections::BTreeSet;
 
-use super::global::{Flags, Global};
+use super::global::Global;
 use crate::error::CliError;
 
 impl Global {
     /// Notes which options were typed, and lets `--api-key-file` replace a certificate that only a variable names.
-    pub(crate) fn note_flags(&mut self, matches: &ArgMatches) {
-        let is_flag = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
-        self.flags = Flags {
-            ledger: is_flag("ledger"),
-            api_key_file: is_flag("api_key_file"),
-            certificate: is_flag("cert") || is_flag("cert_key"),
-            settings: [
-                "endpoints",
-                "policy",
-                "cacert",
-                "api_key_file",
-                "cert",
-                "cert_key",
-                "trust_dir",
-                "plaintext",
-            ]
-            .into_iter()
-            .any(is_flag),
-        };
-        if self.flags.api_key_file && !self.flags.certificate {
+    pub(crate) fn note_flags(&mut self, flags: BTreeSet<String>) {
+        self.flags = flags;
+        if self.has_flag("api-key-file") && !self.has_certificate_flag() {
             (self.cert, self.cert_key) = (None, None);
         }
     }
 
+    /// Whether the option with this long name was typed, and not taken from its variable.
+    pub(crate) fn has_flag(&self, name: &str) -> bool {
+        self.flags.contains(name)
+    }
+
+    fn has_certificate_flag(&self) -> bool {
+        self.has_flag("cert") || self.has_flag("cert-key")
+    }
+
     /// Refuses two flags that each say who is calling, and warns about two such variables.
     pub(crate) fn check_one_identity(&self) -> Result<(), CliError> {
-        if self.flags.api_key_file && self.flags.certificate {
+        if self.has_flag("api-key-file") && self.has_certificate_flag() {
             return Err(CliError::usage(
                 "--api-key-file and --cert each say who is calling",
                 "give only one of them",
             ));
         }
         let has_key = self.api_key_file.is_some() || quorate_context::variables::API_KEY.read()?.is_some();
-        if has_key && self.cert.is_some() && !self.flags.certificate {
+        if has_key && self.cert.is_some() && !self.has_certificate_flag() {
             self.output()
                 .warn("the API key is not used, because QUORATE_CERT is set: unset it and QUORATE_CERT_KEY");
         }

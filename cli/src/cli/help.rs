@@ -1,12 +1,13 @@
 //! The layout of the help: commands in groups, and the connection options in one place.
 //!
-//! Contract: this changes only what is shown. Arguments are parsed, and completions and man pages are generated, with every option
-//! visible on every command.
+//! Contract: this changes only what is shown. A command shows no global option that it would refuse ([`scope`]). Arguments are
+//! parsed, and completions and man pages are generated, with every option visible on every command.
 
 use clap::builder::PossibleValuesParser;
 use clap::{Arg, Command, Subcommand};
 
 use super::examples::{self, HEADING, details};
+use super::scope;
 use crate::args::OutputFormat;
 
 /// No line of the help is longer, whether or not it goes to a terminal.
@@ -16,7 +17,7 @@ pub(super) const WIDTH: usize = 100;
 pub(super) const OPTIONS: &str = "options";
 
 /// The global options that the help of a command lists only if its text mentions them.
-pub(super) const SHOWN_ONCE: [&str; 16] = [
+pub(super) const SHOWN_ONCE: [&str; 14] = [
     "context",
     "endpoints",
     "policy",
@@ -27,46 +28,13 @@ pub(super) const SHOWN_ONCE: [&str; 16] = [
     "trust-dir",
     "evidence-dir",
     "timeout",
-    "max-age",
     "quiet",
     "verbose",
-    "no-verify",
     "known-only",
     "plaintext",
 ];
 
-/// The commands that, with their subcommands, list `--ledger` only if their text mentions it, because they mostly have no use for it.
-pub(super) const WITHOUT_LEDGER: [&str; 26] = [
-    "access",
-    "apply",
-    "backup",
-    "certificates",
-    "completions",
-    "context",
-    "dev",
-    "doctor",
-    "downgrade",
-    "evidence",
-    "gate",
-    "hardening",
-    "health",
-    "init",
-    "join",
-    "ledger",
-    "login",
-    "logout",
-    "manual",
-    "member",
-    "metrics",
-    "plan",
-    "recover",
-    "server",
-    "signer",
-    "trail",
-];
-
-const POINTER: &str =
-    "`quorate options` lists the connection options and the others that every command accepts.";
+const POINTER: &str = "`quorate options` lists the connection options and the other global options.";
 
 const SHORT_END: &str =
     "`quorate --help` describes every command, and `quorate options` the connection options.";
@@ -126,14 +94,14 @@ pub(super) fn layout(root: Command, groups: &[Group]) -> Command {
         .mut_subcommands(|command| match command.get_name() {
             OPTIONS => command,
             name => {
-                let has_ledger = !WITHOUT_LEDGER.contains(&name);
-                subcommand(command, &globals, has_ledger)
+                let path = name.to_owned();
+                subcommand(command, &globals, &path)
             }
         })
 }
 
 /// Gives a command its own copy of each global option, because clap would otherwise hide an option on all commands or on none.
-fn subcommand(command: Command, globals: &[Arg], has_ledger: bool) -> Command {
+fn subcommand(command: Command, globals: &[Arg], path: &str) -> Command {
     let text = reflow(&details(&command));
     let descriptions = command.get_arguments().filter_map(Arg::get_help).chain(command.get_about());
     let all_text = descriptions.fold(text.clone(), |all, description| format!("{all} {description}"));
@@ -144,15 +112,18 @@ fn subcommand(command: Command, globals: &[Arg], has_ledger: bool) -> Command {
     let formats = OutputFormat::supported_by(&command);
     let copies = globals.iter().map(|option| match option.get_long().unwrap_or_default() {
         "output" => option.clone().value_parser(PossibleValuesParser::new(&formats)),
-        "ledger" if has_ledger => option.clone(),
-        name if name == "ledger" || SHOWN_ONCE.contains(&name) => option.clone().hide(!mentions(name)),
+        name if !scope::is_used_below(path, name) => option.clone().hide(true),
+        name if SHOWN_ONCE.contains(&name) => option.clone().hide(!mentions(name)),
         _ => option.clone(),
     });
     command
         .mut_args(variable_on_own_line)
         .args(copies)
         .after_help(format!("{text}\n\n{POINTER}"))
-        .mut_subcommands(|command| subcommand(command, globals, has_ledger))
+        .mut_subcommands(|command| {
+            let path = format!("{path} {}", command.get_name());
+            subcommand(command, globals, &path)
+        })
 }
 
 /// clap could break a line inside `[env: NAME]`, where readers and scripts would no longer find it.

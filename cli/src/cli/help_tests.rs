@@ -120,7 +120,7 @@ fn a_planted_mistake_in_an_example_is_found() {
 }
 
 #[test]
-fn the_connection_options_are_listed_once_and_accepted_everywhere() {
+fn the_connection_options_are_listed_once() {
     let all = printed("help options");
     let put = printed("put --cacert c --help");
     for name in help::SHOWN_ONCE {
@@ -151,7 +151,7 @@ fn the_tables_name_commands_and_options_that_exist() {
         commands.push(path.to_owned());
         options.extend(command.get_arguments().filter_map(|it| it.get_long().map(str::to_owned)));
     });
-    for name in suggestions::COMMANDS.iter().flat_map(|(_, meant)| *meant).chain(&help::WITHOUT_LEDGER) {
+    for name in suggestions::COMMANDS.iter().flat_map(|(_, meant)| *meant) {
         assert!(commands.iter().any(|it| it == name), "{name}");
     }
     for name in suggestions::OPTIONS.iter().flat_map(|(_, meant)| *meant) {

@@ -128,12 +128,11 @@ for Python does not (see docs/programs.md).
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    refuse_ignored_ledger(global, &args.command)?;
     if let Command::Certificate { out, if_not_exists } = &args.command {
         return keys::write_certificate(global, out, *if_not_exists);
     }
     // --ledger says where a role holds, which may be several ledgers. The session is about none of them.
-    let settings = Global { ledger: None, ..global.clone() };
+    let settings = global.without_ledger();
     online(&settings, async |session| {
         let access = match &args.command {
             Command::Add { name, grant, key } => {
@@ -167,20 +166,4 @@ pub(crate) async fn warn_about_roles(session: &Session, access: &Access, name: &
     if name == ANONYMOUS {
         grants::warn_of_public(session, grants_of(access, name));
     }
-}
-
-/// Someone who types `--ledger` expects it to limit the command.
-fn refuse_ignored_ledger(global: &Global, command: &Command) -> Result<(), CliError> {
-    let names_a_role = match command {
-        Command::Add { .. } | Command::Grant { .. } => true,
-        Command::Revoke(args) => args.names_a_role(),
-        _ => false,
-    };
-    if global.flags.ledger && !names_a_role {
-        return Err(CliError::usage(
-            "--ledger would have no effect: this command applies to the whole cluster",
-            "leave it out; only a role is granted and revoked for a ledger (--role ROLE --ledger NAME)",
-        ));
-    }
-    Ok(())
 }

@@ -61,12 +61,6 @@ or if --id names it.
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    if global.no_verify && !matches!(args.command, Command::List { .. } | Command::Show { .. }) {
-        return Err(CliError::usage(
-            "a change to advisories must be based on verified reads",
-            "omit --no-verify",
-        ));
-    }
     online(global, async |session| match &args.command {
         Command::Import(args) => import::run(session, args).await,
         Command::List { package } => ranges::list(session, package.as_deref()).await,

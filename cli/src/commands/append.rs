@@ -136,6 +136,11 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         let message = "- stands for stdin, which cannot be combined with other events or --idempotency-key";
         return Err(CliError::usage(message, "give the events either as arguments or on stdin"));
     }
+    let for_lines = ["split-long-lines", "retry-for"].into_iter().find(|option| global.has_flag(option));
+    if let Some(option) = for_lines.filter(|_| !is_stdin && !args.events.is_empty()) {
+        let message = format!("--{option} would have no effect on events that are given as arguments");
+        return Err(CliError::usage(message, "leave it out, or give the events on stdin"));
+    }
     let put = PutOptions { content_type: args.content_type.clone(), ..PutOptions::new() };
     online(global, async |session| {
         let (summary, known) = if is_stdin || args.events.is_empty() {

@@ -58,13 +58,7 @@ struct Document<'a> {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    if global.flags.ledger {
-        return Err(CliError::usage(
-            "--ledger would have no effect: this command applies to the whole cluster",
-            "leave it out, and name the ledgers in the file",
-        ));
-    }
-    let global = &Global { ledger: None, ..global.clone() };
+    let global = &global.without_ledger();
     let Some(path) = &args.file else { return online(global, export) };
     let declaration = read(path)?;
     online(global, async |session| {

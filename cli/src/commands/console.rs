@@ -55,7 +55,7 @@ struct Document {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     require_built()?;
     let (settings, output) = (global.settings()?, global.output());
-    let ledger = global.ledger.as_ref().map(|_| global.ledger_name()).transpose()?;
+    let ledger = global.chosen_ledger()?;
     if let Some(path) = &args.export {
         let policy = exported_policy(global, policy_files::load(&settings.policy)?, ledger.as_ref())?;
         let page = quorate_gateway::console::single_file(&policy, ledger.as_ref(), args.relay.as_ref());

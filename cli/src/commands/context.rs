@@ -17,12 +17,14 @@ use crate::session::client_builder;
 /// Manage contexts, which are named connection settings
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-A context holds the endpoints, trust policies, certificates and trust store of one cluster. `quorate
-dev` creates a context named dev. If you pass endpoints together with the --policy or --cacert of
-another cluster, the context's client certificate and policies are not used.
+A context holds the endpoints, trust policies, certificates and trust store of one cluster, and the
+ledger to use there. `quorate dev` creates a context named dev. If you pass endpoints together with
+the --policy or --cacert of another cluster, the context's client certificate, policies and ledger
+are not used.
 
   quorate context add prod --endpoints https://ledger-1.example:7400,https://ledger-2.example:7400 \\
-    --policy client/default.policy,client/_system.policy --cacert client/authority.crt
+    --policy client/default.policy,client/_system.policy --cacert client/authority.crt \\
+    --ledger builds
   quorate context use prod
   quorate context list
   quorate context show
@@ -92,6 +94,7 @@ struct Shown {
     api_key_file: Option<String>,
     trust_dir: Option<String>,
     plaintext: bool,
+    ledger: Option<String>,
 }
 
 impl Shown {
@@ -108,6 +111,7 @@ impl Shown {
             api_key_file: context.api_key_file.as_ref().map(path),
             trust_dir: context.trust_dir.as_ref().map(path),
             plaintext: context.plaintext,
+            ledger: context.ledger.as_ref().map(ToString::to_string),
         }
     }
 }
@@ -166,12 +170,6 @@ fn parse_fingerprint(text: &str) -> Result<Hash, ParseHashError> {
 
 /// The context of a public ledger. Its files are kept beside the contexts file.
 fn public(global: &Global, from: &str, fingerprint: &Hash, contexts: &Path) -> Result<Context, CliError> {
-    if global.flags.settings {
-        return Err(CliError::usage(
-            "--from gives all settings of the context",
-            "leave out the other settings",
-        ));
-    }
     let failed = |error: PublicLedgerError| match error {
         PublicLedgerError::File(error) => error.into(),
         PublicLedgerError::Fingerprint => CliError::unverified(
@@ -189,9 +187,7 @@ fn public(global: &Global, from: &str, fingerprint: &Hash, contexts: &Path) -> R
             .and_then(|file| file.install(fingerprint, &directory))
             .map_err(failed)?;
         context.anonymous_builder()?.build()?;
-        global
-            .output()
-            .hint(&format!("the policy is that of ledger {ledger}: give --ledger {ledger} to each command"));
+        global.output().hint(&format!("the context uses the ledger {ledger}"));
         Ok(context.with_absolute_paths()?)
     })
 }
@@ -225,6 +221,7 @@ fn show(global: &Global, name: Option<&str>) -> Result<Exit, CliError> {
 
 /// The settings that flags and variables give, with absolute paths. They are good for a client, or refused.
 pub(super) fn checked(global: &Global) -> Result<Context, CliError> {
+    global.given_ledger()?;
     let given = global.given().with_absolute_paths()?;
     // A client connects with its first call, so this only reads the files.
     block_on(async { Ok(client_builder(global, &given)?.build()?) })?;
@@ -232,10 +229,15 @@ pub(super) fn checked(global: &Global) -> Result<Context, CliError> {
 }
 
 fn table(document: &Document) -> String {
-    let mut table = Table::new(["DEFAULT", "NAME", "ENDPOINTS"]);
+    let mut table = Table::new(["DEFAULT", "NAME", "LEDGER", "ENDPOINTS"]);
     for context in &document.contexts {
         let default = if context.default { "*" } else { "" };
-        table.row([default, &context.name, &context.endpoints.join(" ")]);
+        table.row([
+            default,
+            &context.name,
+            context.ledger.as_deref().unwrap_or("-"),
+            &context.endpoints.join(" "),
+        ]);
     }
     table.to_string()
 }
@@ -244,6 +246,7 @@ fn details(document: &Document) -> String {
     let mut table = Table::new(["SETTING", "VALUE"]);
     for context in &document.contexts {
         table.row(["context", &context.name]);
+        table.row(["ledger", context.ledger.as_deref().unwrap_or("(none: default is used)")]);
         table.row(["endpoints", &context.endpoints.join(" ")]);
         table.row(["policy", &context.policy.join(" ")]);
         table.row(["cacert", context.cacert.as_deref().unwrap_or("(none: only --plaintext works)")]);
@@ -275,10 +278,11 @@ mod tests {
             api_key_file: None,
             trust_dir: None,
             plaintext: false,
+            ledger: Some("builds".into()),
         };
         let expected = concat!(
             r#"{"schema": 1,"kind": "contexts","file": "f","contexts": [{"name": "dev","default": true,"#,
-            r#""endpoints": ["https://a:1"],"policy": ["p"],"cacert": null,"cert": null,"cert_key": null,"api_key_file": null,"trust_dir": null,"plaintext": false}]}"#
+            r#""endpoints": ["https://a:1"],"policy": ["p"],"cacert": null,"cert": null,"cert_key": null,"api_key_file": null,"trust_dir": null,"plaintext": false,"ledger": "builds"}]}"#
         );
         assert_eq!(compact("contexts", &Document { file: "f".into(), contexts: vec![shown] }), expected);
     }

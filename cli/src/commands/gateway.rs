@@ -5,7 +5,6 @@ use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_gate::GatePolicy;
 use quorate_gateway::{AdmissionConfig, Config, Gateway, Limits, LogConfig, TlsFiles};
 use quorate_net::tls::files::read_secret;
 use quorate_sigstore::SecretKey;
@@ -105,9 +104,6 @@ struct Document {
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let (settings, output) = (global.settings()?, global.output());
-    if global.no_verify {
-        return Err(CliError::usage("a gateway verifies every response", "omit --no-verify"));
-    }
     if args.tls_cert.is_none() && !args.insecure_http && !args.listen.ip().to_canonical().is_loopback() {
         let next = "give --tls-cert and --tls-key, or --insecure-http if a proxy terminates TLS";
         return Err(CliError::usage(format!("{} would be served without encryption", args.listen), next));
@@ -160,7 +156,7 @@ fn admission_config(global: &Global, args: &AdmissionArgs) -> Result<Option<Admi
         return Ok(None);
     }
     let gates = files.into_iter().map(|(name, path)| {
-        let policy = GatePolicy::read(path)?;
+        let policy = quorate_gate::read_policy(path)?;
         check_settings(global, &policy).map(|()| (name, policy))
     });
     for path in &args.registry_mirrors {

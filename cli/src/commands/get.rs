@@ -64,6 +64,9 @@ struct Document {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    if args.raw && global.has_flag("output") && global.output().is_document() {
+        return Err(CliError::usage("--raw prints no document", "omit either --raw or -o"));
+    }
     reading(global, &args.archive, async |session| {
         let key = args.key.bytes()?;
         let at = args.at.index(&session.ledger).await?;
@@ -90,7 +93,8 @@ fn report(
     read: &Read<Option<Value>>,
 ) -> Result<Exit, CliError> {
     let exit = if read.value.is_some() { Exit::Done } else { Exit::NotFound };
-    if session.output.is_document() {
+    // --raw is a flag, and so overrides QUORATE_OUTPUT.
+    if session.output.is_document() && !args.raw {
         let document = Document {
             ledger: session.ledger_name.clone(),
             item: Item::of_read(key, read),

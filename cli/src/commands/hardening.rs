@@ -93,12 +93,6 @@ struct EnableArgs {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    if global.flags.ledger {
-        return Err(CliError::usage(
-            "--ledger would have no effect: this command applies to the whole cluster",
-            "leave it out; require-signatures takes its ledger as an argument",
-        ));
-    }
     match &args.command {
         Command::Show => {
             let records = online(global, async |session| Ok(session.client.system_records().await?))?;
@@ -166,8 +160,7 @@ fn rotate(global: &Global, next: &RecoveryFiles) -> Result<Exit, CliError> {
         Ok(admin::rotate_recovery_key(&session.client, next).await?)
     });
     // The old key has no access once it is replaced, whether by this run or an interrupted one. The new key reads the proof.
-    let successor =
-        Global { cert: Some(next.certificate.clone()), cert_key: Some(next.key.clone()), ..global.clone() };
+    let successor = global.with_certificate(next.certificate.clone(), next.key.clone());
     if let Some(key) = next.public_key()?.filter(|key| caller.as_ref().is_some_and(|caller| caller != key))
         && let Ok(records) = online(&successor, async |session| Ok(session.client.system_records().await?))
         && records.view().hardening.is_some_and(|hardening| hardening.recovery_key == key)

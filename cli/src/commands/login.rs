@@ -129,7 +129,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
 
 fn method(global: &Global, args: &Args, contexts: &Path) -> Result<Method, CliError> {
     let Args { token_file, token_command, issuer, prompt } = args;
-    if global.flags.api_key_file
+    if global.has_flag("api-key-file")
         && (token_file.is_some() || token_command.is_some() || issuer.is_some() || *prompt)
     {
         return Err(CliError::usage(
@@ -249,7 +249,7 @@ fn context_for(global: &Global, contexts: &mut Contexts, cluster: &str) -> Resul
     }
     // `ledger.example/prod/0a1b2c3d` is called prod.
     let name = cluster.rsplit('/').nth(1).unwrap_or(cluster).to_owned();
-    let context = Context { api_key_file: None, ..checked(global)? };
+    let context = Context { api_key_file: None, ..checked(&global.without_ledger())? };
     contexts.add(&name, context)?;
     Ok(name)
 }

@@ -1,15 +1,17 @@
-//! `quorate options`: the options that every command accepts.
+//! `quorate options`: the global options.
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
 
-/// List the connection options, and the others that every command accepts
+/// List the connection options and the other global options
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 These options can stand before or after the name of a command. A flag overrides its variable, and
 both override the context. `quorate context add` saves the connection options under a name. Of the
 output formats, csv is for sql, impact and export, and jsonl for sql and export. `quorate --version`
 prints the version and the commit.
+
+A command refuses a flag that would have no effect on it, and ignores such a variable.
 
   quorate options
   quorate --context prod --ledger builds get greeting

@@ -108,9 +108,6 @@ fn parse_digest(text: &str) -> Result<String, ParseHashError> {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    if global.no_verify {
-        return Err(CliError::usage("a retraction must be based on verified reads", "omit --no-verify"));
-    }
     if args.since.is_some_and(|since| since > clock::now()) {
         return Err(CliError::usage("--since is in the future", "give a past time, or an age such as 7d"));
     }

@@ -80,12 +80,6 @@ struct Name {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    if global.flags.ledger {
-        return Err(CliError::usage(
-            "--ledger would have no effect: this command takes the name of the trail as an argument",
-            "leave it out",
-        ));
-    }
     match &args.command {
         // Creating a trail can always be repeated, and says if it changed nothing.
         Command::Create { trail: Name { name }, if_not_exists: _ } => {

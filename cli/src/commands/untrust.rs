@@ -1,6 +1,5 @@
 //! `quorate untrust` and `quorate unsupport`: record another status for artifacts, and show what that stops.
 
-use quorate_context::variables::DEFAULT_LEDGER;
 use quorate_mirror::Mirror;
 use quorate_notary::rule::AdvisoryRange;
 use quorate_notary::{Artifacts, Claim, Record, Status};
@@ -16,8 +15,10 @@ use crate::output::{Table, text};
 use crate::session::{Session, online};
 
 mod effect;
+mod elsewhere;
 
 use effect::Request;
+pub(crate) use elsewhere::require_ledger_of_records;
 
 /// `unsupport` has the same arguments.
 pub(crate) const UNSUPPORT_HELP: &str = "\
@@ -41,6 +42,10 @@ lift this status.
 
 A package URL may have a version range (docs/version-ranges.md), which also covers versions that are recorded
 later. A range belongs to an advisory, and `quorate advisory withdraw ID` lifts it.
+A package URL without a version is an error; NAME@* covers all versions.
+
+If no ledger is chosen, and the artifacts are unknown in the ledger default, the command fails if
+another ledger knows them or holds all the records. --ledger default overrides that.
 
 After the write, the command prints what it stops, if that takes at most a few seconds to find out.
 It warns if nothing in the ledger matches. `quorate impact` prints the complete report.
@@ -85,14 +90,14 @@ struct Range {
 }
 
 pub(crate) fn untrust(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    online(global, async |session| run(session, args, Status::Untrusted).await)
+    online(global, async |session| run(global, session, args, Status::Untrusted).await)
 }
 
 pub(crate) fn unsupport(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    online(global, async |session| run(session, args, Status::Unsupported).await)
+    online(global, async |session| run(global, session, args, Status::Unsupported).await)
 }
 
-async fn run(session: &Session, args: &Args, status: Status) -> Result<Exit, CliError> {
+async fn run(global: &Global, session: &Session, args: &Args, status: Status) -> Result<Exit, CliError> {
     let watch = Stopwatch::start();
     let artifacts = args.artifacts.hash(session.output).await?;
     let mut claim = args.record.claim();
@@ -103,12 +108,21 @@ async fn run(session: &Session, args: &Args, status: Status) -> Result<Exit, Cli
             "--advisory applies only to package URLs; the other artifacts get a record that `quorate notarize --retrust` lifts",
         );
     }
+    let has_metadata =
+        claim.attributes.iter().any(|(name, _)| ![Record::REASON, Record::ADVISORY].contains(&name.as_str()));
+    if !request.has_records() && (has_metadata || global.has_flag("signer")) {
+        return Err(CliError::usage(
+            "--attr and --signer would have no effect, because an advisory stores only a reason",
+            "put that information in --reason",
+        ));
+    }
+    request.require_right_ledger(session, &args.copy).await?;
     if args.dry_run {
         return dry_run(session, args, request).await;
     }
     let recorded = record(session, &artifacts, status, &claim).await?;
     let elapsed = watch.elapsed();
-    let ranges = recorded.ranges.iter().map(|range| Range::of(range, &session.ledger_name)).collect();
+    let ranges = recorded.ranges.iter().map(|range| Range::of(range, session)).collect();
     let mut additions = Additions { ranges, impact: None };
     // People see at once that the write has succeeded, whereas a document has to wait for all of its fields.
     if !session.output.is_document() {
@@ -150,8 +164,12 @@ async fn dry_run(session: &Session, args: &Args, request: Request) -> Result<Exi
 }
 
 impl Range {
-    fn of(AdvisoryRange { advisory, range, .. }: &AdvisoryRange, ledger: &str) -> Self {
-        let option = if ledger == DEFAULT_LEDGER { String::new() } else { format!(" --ledger {ledger}") };
+    fn of(AdvisoryRange { advisory, range, .. }: &AdvisoryRange, session: &Session) -> Self {
+        let option = if session.is_ledger_chosen {
+            format!(" --ledger {}", session.ledger_name)
+        } else {
+            String::new()
+        };
         let lift = format!("quorate advisory withdraw {}{option}", text::shell_word(advisory));
         Self { advisory: advisory.clone(), range: range.to_string(), lift }
     }
@@ -169,7 +187,8 @@ fn advisories(ranges: &[Range]) -> String {
 
 fn stops(document: &Document, verb: &str, limit: usize) -> String {
     let artifacts = &document.impact.artifacts;
-    let stopped: Vec<_> = artifacts.iter().filter(|artifact| artifact.stopped).collect();
+    // An artifact that is exempt from this withdrawal can be refused for another reason.
+    let stopped: Vec<_> = artifacts.iter().filter(|it| it.findings.iter().any(|it| it.stopped)).collect();
     let mut table = Table::new(["ARTIFACT", "DIGEST", "COMPONENT"]);
     for artifact in stopped.iter().take(limit) {
         let mut components: Vec<_> =

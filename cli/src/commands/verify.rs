@@ -1,6 +1,7 @@
 //! `quorate verify`: checks a receipt or an exported range with a policy, offline.
 
 mod range;
+mod requirements;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -10,7 +11,7 @@ use quorate_client::{Checkpoint as OldCheckpoint, Hash, Receipt, ReceiptRefusal,
 use quorate_context::policy_files;
 use quorate_core::name::Origin;
 use quorate_notary::authorship::{not_signed_by, signer_of};
-use quorate_notary::{Record, Status};
+use quorate_notary::{Record, Status, Verdict};
 use serde::Serialize;
 
 use crate::args::{ArchiveArgs, Global, KeyAs, parse_key_id};
@@ -27,7 +28,10 @@ use crate::session::{Session, reading};
 #[command(after_help = "\
 Verification requires only a trust policy, not a cluster or a trust store. The cluster is contacted
 only with --old-policy. If an artifact is given, the receipt must cover it. Exits with code 10 if
-verification fails, or 4 if the artifact is recorded as not trusted.
+verification fails, or 4 if the artifact's record is not trusted or its author could not approve.
+
+A receipt does not show later untrusts. --max-age requires that its cosignatures are recent, and
+--ledger that it is of that ledger.
 
 If nodes were replaced, the proofs of those changes are read from the membership file beside the
 proof (see docs/membership-file.md). Without it, the reason of the failure is unknown_signers.
@@ -134,6 +138,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         ReceiptRefusal::UnknownSigners(unknown) => unknown_signers(&found, proof.display(), &unknown),
         ReceiptRefusal::Invalid(source) => because(source),
     })?;
+    requirements::check(global, args, found.signers(), &verified)?;
     let signer = signer_of(&verified)?;
     if let Some(why) = not_signed_by(&args.signed_by, signer.as_ref()) {
         let next = "it does not show that the holder of this key wrote it; only receipts of transactions carry signatures";
@@ -147,12 +152,10 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         let key = args.key_as.encoding.decode(key)?;
         document.items = vec![item_of_key(args, &verified, &key)?];
     }
-    let mut exit = Exit::Done;
+    let mut refusal = None;
     if let Some(argument) = &args.artifact {
-        let artifact = about(args, &verified, argument)?;
-        if artifact.status != RECORDED && artifact.status != Status::Trusted.word() {
-            exit = Exit::NotFound;
-        }
+        let artifact;
+        (artifact, refusal) = about(args, &verified, argument)?;
         document.artifact = Some(artifact);
     }
     if !args.old_policy.is_empty() {
@@ -164,10 +167,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     output.result("receipt", &document, |document| {
         table(document, &verified, &explain(found.signers(), receipt.note()))
     })?;
-    if exit == Exit::NotFound {
-        output.warn("the receipt is valid, and it says that the artifact must not be relied on");
-    }
-    Ok(exit)
+    let Some(refusal) = refusal else { return Ok(Exit::Done) };
+    output.warn(&format!("the receipt is valid, but {refusal}"));
+    Ok(Exit::NotFound)
 }
 
 /// Proves that the history of the present cluster begins with an old checkpoint.
@@ -240,10 +242,13 @@ fn item_of_key(args: &Args, verified: &VerifiedReceipt, key: &[u8]) -> Result<It
     }
 }
 
-/// Checks that the receipt is about this artifact, and gives what it says.
-fn about(args: &Args, verified: &VerifiedReceipt, argument: &OsString) -> Result<Artifact, CliError> {
-    let quorate_notary::Artifact { name, kind, sha256: digest, .. } =
-        quorate_notary::Artifact::identify(argument)?;
+/// Checks that the receipt is about this artifact, and gives what it says, and why that is a refusal if it is one.
+fn about(
+    args: &Args,
+    verified: &VerifiedReceipt,
+    argument: &OsString,
+) -> Result<(Artifact, Option<String>), CliError> {
+    let quorate_notary::Artifact { name, kind, sha256: digest, .. } = quorate_notary::identify(argument)?;
     let Some(found) = verified.artifact(&digest) else {
         return Err(CliError::unverified(
             format!("{} is not about {name} (SHA-256 {digest})", args.receipt().display()),
@@ -252,17 +257,26 @@ fn about(args: &Args, verified: &VerifiedReceipt, argument: &OsString) -> Result
         ));
     };
     let record = Record::in_receipt(&found);
-    let signer = record.as_ref().and_then(Record::claimed_signer).map(str::to_owned);
-    Ok(Artifact {
+    let (status, refusal) = match &record {
+        Ok(None) => (RECORDED, None),
+        Ok(Some(record)) => {
+            let refusal = "it says that the artifact must not be relied on";
+            (record.status.word(), (record.status != Status::Trusted).then(|| refusal.to_owned()))
+        }
+        Err(why) => (Verdict::Unknown.word(), Some(format!("its record confers no trust: {why}"))),
+    };
+    let signer = record.iter().flatten().find_map(Record::claimed_signer).map(str::to_owned);
+    let artifact = Artifact {
         name,
         artifact: kind.word(),
         sha256: digest.to_string(),
-        status: record.map_or(RECORDED, |record| record.status.word()),
+        status,
         claimed_signer: signer,
         index: Some(found.write.index().to_string()),
         revision: Some(found.write.operation().revision.to_string()),
         receipt: Some(args.receipt().display().to_string()),
-    })
+    };
+    Ok((artifact, refusal))
 }
 
 fn table(document: &Document, verified: &VerifiedReceipt, membership: &str) -> String {

@@ -1,4 +1,4 @@
-//! Named settings: which endpoints, policies, authority and trust store go together.
+//! Named settings: which endpoints, policies, authority, trust store and ledger go together.
 //!
 //! Contract: one TOML file, `$QUORATE_CONFIG`, or `quorate/contexts.toml` in `$XDG_CONFIG_HOME` or `~/.config`. It
 //! holds names and paths, never a secret. It is replaced atomically. An unknown key in it is an error, so that a typing
@@ -13,6 +13,7 @@
 //! cacert = "/home/me/quorate-dev/client/authority.crt"
 //! trust_dir = "/home/me/quorate-dev/client/trust"    # optional
 //! plaintext = false                                   # optional
+//! ledger = "builds"                                   # optional
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,12 +21,13 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use quorate_client::files::{self, FileError};
-use quorate_core::name::Origin;
+use quorate_core::name::{LedgerName, Origin};
 use quorate_core::policy::Policy;
 use quorate_core::text;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::error::ContextError;
+use crate::variables::DEFAULT_LEDGER;
 
 /// The settings that are needed to reach one cluster. Flags and variables go before them ([`crate::Overrides`]).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,6 +57,18 @@ pub struct Context {
     /// Whether connections without TLS are allowed.
     #[serde(default, skip_serializing_if = "is_false")]
     pub plaintext: bool,
+    /// The ledger for callers that name none; see [`Context::ledger_name`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "ledger_of_file", serialize_with = "ledger_for_file")]
+    pub ledger: Option<LedgerName>,
+}
+
+fn ledger_of_file<'de, D: Deserializer<'de>>(file: D) -> Result<Option<LedgerName>, D::Error> {
+    LedgerName::new(&String::deserialize(file)?).map(Some).map_err(serde::de::Error::custom)
+}
+
+fn ledger_for_file<S: Serializer>(ledger: &Option<LedgerName>, file: S) -> Result<S::Ok, S::Error> {
+    ledger.as_ref().map(LedgerName::as_str).serialize(file)
 }
 
 /// Serde calls it with a reference.
@@ -63,6 +77,12 @@ fn is_false(value: &bool) -> bool {
 }
 
 impl Context {
+    /// The ledger that the command line would use with these settings: [`Context::ledger`], or `default`.
+    #[must_use]
+    pub fn ledger_name(&self) -> &str {
+        self.ledger.as_ref().map_or(DEFAULT_LEDGER, LedgerName::as_str)
+    }
+
     /// Makes all paths absolute, so that the context can be saved and used from any directory.
     pub fn with_absolute_paths(mut self) -> Result<Self, FileError> {
         let files = self.policy.iter_mut().chain(&mut self.cacert).chain(&mut self.cert);
@@ -252,6 +272,28 @@ mod tests {
         contexts.save(&path).unwrap();
         assert_eq!(Contexts::load(&path).unwrap(), contexts);
         assert_eq!(fs::read_dir(path.parent().unwrap()).unwrap().count(), 1, "nothing is left beside it");
+    }
+
+    #[test]
+    fn a_ledger_is_optional_and_must_be_one_name() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("contexts.toml");
+        let load = |line: &str| {
+            let text = format!("[contexts.a]\nendpoints = []\npolicy = []\n{line}");
+            fs::write(&path, &text).unwrap();
+            let contexts = Contexts::load(&path)?;
+            contexts.save(&path)?;
+            assert_eq!(fs::read_to_string(&path).unwrap(), text);
+            Ok::<_, ContextError>(contexts.contexts["a"].ledger_name().to_owned())
+        };
+        assert_eq!(load("").unwrap(), "default");
+        assert_eq!(load("ledger = \"builds\"\n").unwrap(), "builds");
+        for wrong in ["", "team-*"] {
+            assert!(
+                matches!(load(&format!("ledger = {wrong:?}")), Err(ContextError::Malformed { .. })),
+                "{wrong}"
+            );
+        }
     }
 
     #[test]

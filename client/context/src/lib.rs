@@ -6,6 +6,7 @@
 //! | To do this | use this |
 //! |---|---|
 //! | connect | [`Context::current`], [`Context::connect`], [`Context::builder`] |
+//! | use the same ledger as the command line | [`Context::ledger_name`] |
 //! | select a context by name, or override some of its settings | [`Overrides`] |
 //! | list, add and remove contexts | [`Contexts`], [`contexts_file`] |
 //! | read an environment variable as the command line does | [`variables`] |

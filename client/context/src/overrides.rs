@@ -4,6 +4,8 @@ use std::env;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+use quorate_core::name::LedgerName;
+
 use crate::context::{Context, Contexts, endpoint_list};
 use crate::directories::contexts_file;
 use crate::error::ContextError;
@@ -12,8 +14,8 @@ use crate::variables::{self, Variable};
 
 /// Settings that replace those of a saved [`Context`]. A field with its default value replaces nothing.
 ///
-/// If the endpoints come with the policy or the CA certificate of another cluster, the identity and the policy of the
-/// context are not used.
+/// If the endpoints come with the policy or the CA certificate of another cluster, the identity, the policy and the ledger of
+/// the context are not used.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Overrides {
     /// The context to use instead of the default one (`QUORATE_CONTEXT`).
@@ -34,6 +36,8 @@ pub struct Overrides {
     pub trust_dir: Option<PathBuf>,
     /// Allows connections without TLS. No environment variable sets this.
     pub plaintext: bool,
+    /// Replaces [`Context::ledger`] (`QUORATE_LEDGER`).
+    pub ledger: Option<LedgerName>,
 }
 
 impl Context {
@@ -65,6 +69,7 @@ impl Overrides {
             cert_key: path(variables::CERT_KEY)?,
             trust_dir: path(variables::TRUST_DIR)?,
             plaintext: false,
+            ledger: variables::LEDGER.parse_value(value_of(variables::LEDGER.name), LedgerName::new)?,
         })
     }
 
@@ -114,6 +119,7 @@ impl Overrides {
             api_key_file: self.api_key_file.clone().filter(|_| !self.has_certificate()).or(base.api_key_file),
             trust_dir: self.trust_dir.clone().or(base.trust_dir),
             plaintext: self.plaintext || base.plaintext,
+            ledger: self.ledger.clone().or(base.ledger),
         }
     }
 
@@ -148,15 +154,20 @@ mod tests {
 
     #[test]
     fn variables_replace_only_what_they_set() {
-        let saved =
-            Context { endpoints: vec!["a:1".into()], cacert: Some("a.crt".into()), ..Context::default() };
+        let saved = Context {
+            endpoints: vec!["a:1".into()],
+            cacert: Some("a.crt".into()),
+            ledger: LedgerName::new("builds").ok(),
+            ..Context::default()
+        };
         let with = |set: &str, value: &str| {
             Overrides::from_variables(|name| (name == set).then(|| value.into())).unwrap().over(saved.clone())
         };
         let policy = vec!["a.policy".into(), "b.policy".into()];
         assert_eq!(with("QUORATE_POLICY", "a.policy, b.policy,"), Context { policy, ..saved.clone() });
         assert_eq!(with("QUORATE_ENDPOINTS", "b:1, c:1").endpoints, ["b:1", "c:1"]);
-        for empty in ["QUORATE_ENDPOINTS", "QUORATE_CACERT", "QUORATE_CERT"] {
+        assert_eq!(with("QUORATE_LEDGER", "default").ledger_name(), "default");
+        for empty in ["QUORATE_LEDGER", "QUORATE_ENDPOINTS", "QUORATE_CACERT", "QUORATE_CERT"] {
             assert_eq!(with(empty, ""), saved, "{empty}");
         }
     }

@@ -74,7 +74,13 @@ impl PublicLedger {
         write_atomically(&cacert, self.cacert.as_bytes())?;
         let endpoints = endpoint_list(&self.endpoints);
         Ok((
-            Context { endpoints, policy: vec![policy_file], cacert: Some(cacert), ..Context::default() },
+            Context {
+                endpoints,
+                policy: vec![policy_file],
+                cacert: Some(cacert),
+                ledger: Some(ledger.clone()),
+                ..Context::default()
+            },
             ledger,
         ))
     }

@@ -96,9 +96,17 @@ impl Variable {
         self,
         parse: impl FnOnce(&str) -> Result<T, E>,
     ) -> Result<Option<T>, ContextError> {
+        self.parse_value(env::var_os(self.name), parse)
+    }
+
+    pub(crate) fn parse_value<T, E: ToString>(
+        self,
+        value: Option<OsString>,
+        parse: impl FnOnce(&str) -> Result<T, E>,
+    ) -> Result<Option<T>, ContextError> {
         let invalid =
             |error: E| ContextError::InvalidVariable { name: self.name, problem: error.to_string() };
-        self.read()?.map(|value| parse(&value.to_string_lossy()).map_err(invalid)).transpose()
+        self.interpret(value)?.map(|value| parse(&value.to_string_lossy()).map_err(invalid)).transpose()
     }
 }
 

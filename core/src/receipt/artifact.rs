@@ -3,6 +3,7 @@
 use super::VerifiedReceipt;
 use crate::answer::{Contents, ProvenWrite};
 use crate::hash::{Hash, sha256};
+use crate::mark::{Authority, Mark};
 
 /// A put in a verified receipt that names an artifact.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -13,6 +14,8 @@ pub struct Artifact<'a> {
     pub contents: &'a Contents,
     /// How it names the artifact.
     pub named_by: NamedBy,
+    /// What its author was entitled to. `None` if the put has no [`Mark`] and the receipt does not show the transaction's meta.
+    pub authority: Option<Authority>,
 }
 
 /// How a put names an artifact.
@@ -29,9 +32,14 @@ impl VerifiedReceipt {
     /// state, an expired value does not count.
     #[must_use]
     pub fn artifact(&self, digest: &Hash) -> Option<Artifact<'_>> {
+        let unmarked = match self {
+            Self::Transaction(receipt) => receipt.transaction().unmarked_authority(),
+            Self::State(_) => None,
+        };
         self.values().into_iter().find_map(|(write, contents)| {
             let named_by = named_by(digest, write.key(), contents)?;
-            Some(Artifact { write, contents, named_by })
+            let authority = Mark::of(&contents.attributes).map(Mark::authority).or(unmarked);
+            Some(Artifact { write, contents, named_by, authority })
         })
     }
 

@@ -17,7 +17,7 @@ use crate::{
     clock::now,
     cluster::{Cluster, free_ports},
     process,
-    shell::operate,
+    shell::{Shell, operate},
     writer::{self, Writers},
 };
 
@@ -47,7 +47,7 @@ impl Scene {
         let mut cluster = Cluster::prepare(3);
         let [port] = free_ports();
         let witness = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        let mut key = cluster.command("auditor", &["audit", "key", "--name", "auditor.example/one"]);
+        let mut key = Shell::of(&cluster).command(["audit", "key", "--name", "auditor.example/one"]);
         let key = key
             .arg("--dir")
             .arg(cluster.path().join("audit"))

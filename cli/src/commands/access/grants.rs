@@ -63,12 +63,6 @@ struct Revoked {
     all: bool,
 }
 
-impl RevokeArgs {
-    pub(super) const fn names_a_role(&self) -> bool {
-        self.what.role.is_some()
-    }
-}
-
 impl GrantArgs {
     /// The grant, if it can be one.
     pub(super) fn checked(&self, global: &Global) -> Result<Grant, CliError> {

@@ -7,6 +7,7 @@ use quorate_notary::{AdvisoryChange, ImportOptions};
 use quorate_osv::{Problems, Progress, Report, Selection};
 use serde::Serialize;
 
+use crate::commands::untrust::require_ledger_of_records;
 use crate::error::{CliError, Exit};
 use crate::output::text;
 use crate::session::Session;
@@ -135,6 +136,7 @@ pub(super) async fn run(session: &Session, args: &Args) -> Result<Exit, CliError
     for path in args.paths.iter().filter(|path| *path != "-") {
         path.metadata().map_err(CliError::io("read", path))?;
     }
+    require_ledger_of_records(session).await?;
     let selection = Selection { ids: args.id.clone(), ecosystems: args.ecosystem.clone() };
     let options = ImportOptions { dry_run: args.dry_run, retrust: args.retrust };
     let spinner = session.output.spinner();

@@ -355,12 +355,6 @@ impl WorkloadArgs {
                 "give --keys too, or use --order",
             ));
         }
-        if !verify && matches!(self, Self::Put(_) | Self::VerifiedGet(_)) {
-            return Err(CliError::usage(
-                format!("--no-verify has no meaning for `bench {}`", self.name()),
-                "leave it out; to measure without proofs: `quorate bench get`, `quorate bench put --wait committed`",
-            ));
-        }
         Ok(self.config(verify).validate()?)
     }
 

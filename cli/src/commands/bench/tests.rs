@@ -130,8 +130,6 @@ fn what_means_nothing_is_refused() {
     assert!(workload("put --distribution zipf").check(true).is_err());
     assert!(workload("put --distribution zipf --keys 10").check(true).is_ok());
     assert!(workload("put --stream").streams() && !workload("put").streams() && !workload("mixed").streams());
-    assert!(workload("verified-get").check(false).is_err());
-    assert!(workload("get").check(false).is_ok());
     assert!(workload("mixed").check(false).is_ok() && !workload("mixed").verifies(false));
 }
 

@@ -103,6 +103,20 @@ impl Folder {
         if new.hardened {
             self.check_hardened()?;
         }
+        let port = format!(":{}", new.base_port);
+        if let Some(first) =
+            nodes.first().filter(|first| new.base_port != 0 && !first.client.ends_with(&port))
+        {
+            return Err(CliError::usage(
+                format!(
+                    "--base-port {}: the cluster in {} listens on {}",
+                    new.base_port,
+                    self.path.display(),
+                    first.client
+                ),
+                "omit --base-port to resume it; --fresh deletes it and creates a new one; --dir creates one elsewhere",
+            ));
+        }
         match new.nodes {
             Some(wanted) if usize::from(wanted) != nodes.len() => Err(CliError::usage(
                 format!("--nodes {wanted}: the cluster in {} has {}", self.path.display(), nodes.len()),

@@ -166,6 +166,12 @@ fn accept_erasures(
     export: Export,
     given: Option<&Policy>,
 ) -> Result<Export, CliError> {
+    if given.is_none() && !args.erasure_policy.is_empty() {
+        return Err(CliError::usage(
+            "--erasure-policy would have no effect, because no signer is checked without a policy",
+            "give the policy of the archive's cluster with --policy",
+        ));
+    }
     let later = args.erasure_policy.chunks(1).map(policy_files::load).collect::<Result<Vec<_>, _>>()?;
     let trusted = given.map(|given| [vec![given.clone()], later].concat());
     let proven = proven_erasures(&export, trusted.as_deref())?;

@@ -1,4 +1,4 @@
-//! Finds out what a withdrawal stops, and where else it may belong if it stops nothing.
+//! Finds out what a withdrawal stops.
 //!
 //! After a write, this is only a courtesy: it has a time limit, its failures are warnings, and it leaves no copy of a ledger behind
 //! that the user has not asked for.
@@ -7,26 +7,25 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_client::{CheckpointOptions, LedgerInfo};
+use quorate_client::CheckpointOptions;
 use quorate_mirror::{Mirror, Snapshot, Subject, Target};
 use quorate_notary::{Artifact, Artifacts, Claim, Identity, Kind, Notary, Status};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
+use super::elsewhere::{self, SEARCH_TIME};
 use crate::commands::impact::near;
-use crate::copy::{self, LocalCopy};
+use crate::copy::LocalCopy;
 use crate::error::CliError;
 use crate::output::impact::Document;
 use crate::session::Session;
 
 const IMPACT_TIME: Duration = Duration::from_secs(5);
-const OTHER_LEDGERS_TIME: Duration = Duration::from_secs(3);
 /// A ledger with more leaves cannot be copied in that time.
 const MAX_TEMPORARY_COPY: u64 = 20_000;
-/// The most artifacts that are looked up in other ledgers.
-const MAX_LOOKUPS: usize = 100;
 
 /// What one command withdraws.
+#[derive(Clone)]
 pub(super) struct Request {
     subjects: Vec<Subject>,
     /// Each artifact, and the positions of its subjects. The first is its own identity or range.
@@ -64,6 +63,53 @@ impl Request {
     /// Whether anything is withdrawn by a record, and not by a range.
     pub(super) fn has_records(&self) -> bool {
         self.subjects.iter().any(|subject| matches!(subject, Subject::Identity(_)))
+    }
+
+    /// Fails if no ledger was chosen, and the write seems to belong in another one than `default`.
+    pub(super) async fn require_right_ledger(
+        &self,
+        session: &Session,
+        copy: &LocalCopy,
+    ) -> Result<(), CliError> {
+        if session.is_ledger_chosen {
+            return Ok(());
+        }
+        let (request, own, copy) = (self.clone(), session.for_ledger(&session.ledger_name), copy.clone());
+        let search = async move |scratch| match elsewhere::other_ledgers(&own).await?.is_empty() {
+            true => Ok(None),
+            false => request.unmatched(&own, &copy, scratch).await.map(Some),
+        };
+        let Ok(Some(unmatched)) = within(SEARCH_TIME, search).await else { return Ok(()) };
+        let stops_nothing = unmatched.len() == self.artifacts.len();
+        let by_records = async {
+            if stops_nothing { elsewhere::require_ledger_of_records(session).await } else { Ok(()) }
+        };
+        let (ledger, by_records) = tokio::join!(elsewhere::ledger_that_knows(session, unmatched), by_records);
+        let Some(ledger) = ledger else { return by_records };
+        let finding = format!("the ledger {ledger} has a match that the ledger default lacks");
+        Err(elsewhere::wrong_ledger(&finding, &ledger))
+    }
+
+    /// The artifacts that the ledger does not know. If it is too large to be searched, those without a record of their own.
+    async fn unmatched(
+        &self,
+        session: &Session,
+        copy: &LocalCopy,
+        scratch: PathBuf,
+    ) -> Result<Vec<(Artifact, Subject)>, CliError> {
+        let artifacts: Vec<_> = self.artifacts.iter().map(|(artifact, _)| artifact.clone()).collect();
+        let reviews = Notary::new(session.ledger.clone()).review(&artifacts).await?;
+        let unrecorded =
+            self.artifacts.iter().zip(reviews).filter(|(_, review)| review.background.records.is_empty());
+        let unrecorded: Vec<_> = unrecorded
+            .map(|((artifact, own), _)| (artifact.clone(), self.subjects[own.start].clone()))
+            .collect();
+        if !unrecorded.is_empty()
+            && let Some(snapshot) = snapshot(session, copy, scratch).await?
+        {
+            return Ok(self.search(&session.ledger_name, snapshot).await?.1);
+        }
+        Ok(unrecorded)
     }
 
     /// Marks as stopped what the write would stop.
@@ -121,47 +167,20 @@ impl Request {
     }
 }
 
-/// Names another ledger in which some of these artifacts are known. Ledgers that the caller cannot read are skipped.
+/// The warning if another ledger knows some of these artifacts.
 async fn other_ledger(session: &Session, unmatched: Vec<(Artifact, Subject)>) -> Option<String> {
-    if unmatched.is_empty() {
-        return None;
-    }
-    let (artifacts, subjects): (Vec<_>, Vec<_>) = unmatched.into_iter().take(MAX_LOOKUPS).unzip();
-    let own = session.for_ledger(&session.ledger_name);
-    let search = async move |scratch: PathBuf| {
-        let is_other =
-            |it: &LedgerInfo| it.name != own.ledger_name && !it.name.starts_with('_') && it.archive.is_none();
-        let others: Vec<_> = own.client.list_ledgers().await?.into_iter().filter(is_other).collect();
-        // A record is found with one read, whereas a component takes a copy of the ledger.
-        for LedgerInfo { name, .. } in &others {
-            let reviews = Notary::new(own.client.ledger(name)).review(&artifacts).await.unwrap_or_default();
-            if reviews.iter().any(|review| !review.background.records.is_empty()) {
-                return Ok(Some(name.clone()));
-            }
-        }
-        for (number, LedgerInfo { name, .. }) in others.iter().enumerate() {
-            let file = scratch.with_added_extension(number.to_string());
-            if let Ok(Some(mut snapshot)) = snapshot(&own.for_ledger(name), &LocalCopy::default(), file).await
-                && !snapshot.impact(&subjects).await?.artifacts.is_empty()
-            {
-                return Ok(Some(name.clone()));
-            }
-        }
-        Ok(None)
-    };
-    let ledger = within(OTHER_LEDGERS_TIME, search).await.ok()??;
+    let ledger = elsewhere::ledger_that_knows(session, unmatched).await?;
     Some(format!(
         "the ledger {ledger} has a match; if your gates use that one, repeat the command with --ledger {ledger}"
     ))
 }
 
 /// Updates the user's copy if there is one, and otherwise copies the ledger to `scratch`. Returns `None` if it is too large for that.
-async fn snapshot(
+pub(super) async fn snapshot(
     session: &Session,
     copy: &LocalCopy,
     scratch: PathBuf,
 ) -> Result<Option<Snapshot>, CliError> {
-    copy::require_proofs(session)?;
     let latest = session.ledger.checkpoint(CheckpointOptions::latest()).await?;
     let file = match copy.kept(&latest.checkpoint().origin) {
         Some(file) => file,
@@ -174,7 +193,7 @@ async fn snapshot(
 
 /// Runs `work` with the path of a temporary file, and returns `None` after `limit`. SQLite blocks its caller, so the work has a thread
 /// of its own, which is abandoned if it does not stop. A copy survives that like any crash.
-async fn within<T: Send + 'static>(
+pub(super) async fn within<T: Send + 'static>(
     limit: Duration,
     work: impl AsyncFnOnce(PathBuf) -> Result<Option<T>, CliError> + Send + 'static,
 ) -> Result<Option<T>, CliError> {

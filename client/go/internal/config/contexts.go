@@ -28,6 +28,7 @@ type savedContext struct {
 	APIKeyFile string       `toml:"api_key_file"`
 	TrustDir   string       `toml:"trust_dir"`
 	Plaintext  bool         `toml:"plaintext"`
+	Ledger     string       `toml:"ledger"`
 
 	// file and name say where the context was found.
 	file, name string

@@ -59,7 +59,7 @@ func (s *Settings) ReadEnvironment() error {
 	if len(s.Endpoints) == 0 {
 		s.Endpoints = saved.Endpoints
 	} else if s.isAnotherCluster(saved) {
-		// Credentials and policies belong to one cluster. A trust store and a CA can serve several.
+		// Credentials, policies and ledgers belong to one cluster. A trust store and a CA can serve several.
 		saved = savedContext{TrustDir: saved.TrustDir, CACert: saved.CACert}
 	}
 	usesSavedCA := s.CA == nil
@@ -69,6 +69,7 @@ func (s *Settings) ReadEnvironment() error {
 	if usesSavedCA {
 		saved.follow(s.CA, func(c savedContext) []string { return []string{c.CACert} })
 	}
+	s.Ledger = cmp.Or(s.Ledger, saved.Ledger)
 	s.Plaintext = s.Plaintext || saved.Plaintext
 	if s.TrustDir = cmp.Or(s.TrustDir, variable("QUORATE_TRUST_DIR"), saved.TrustDir); s.TrustDir == "" {
 		s.TrustDir, s.isDefaultTrustDir = userPath("XDG_STATE_HOME", ".local/state", "trust"), true
