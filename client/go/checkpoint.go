@@ -17,6 +17,9 @@ import (
 // replicaTimeout is how long one node may take to send its checkpoint for a comparison.
 const replicaTimeout = 3 * time.Second
 
+// catchUpTimeout is shorter, because a node that hangs delays every verdict by this much.
+const catchUpTimeout = time.Second
+
 // Checkpoint is a root of a ledger's history and state whose cosignatures satisfy the trust policy.
 type Checkpoint struct {
 	Origin string
@@ -49,6 +52,31 @@ func (l *Ledger) Checkpoint(ctx context.Context) (Checkpoint, error) {
 		return Checkpoint{}, err
 	}
 	return newCheckpoint(s.checkpoint), nil
+}
+
+// CatchUp asks every node for its latest checkpoint. Later reads reject any older state, so one node cannot hide a write that another
+// proves. A node that is slow or proves nothing is ignored, but checkpoints that contradict each other are a [*VerificationError].
+func (l *Ledger) CatchUp(ctx context.Context) error {
+	ctx, cancel := l.client.withTimeout(ctx)
+	defer cancel()
+	if _, err := l.beginTrusting(ctx); err != nil {
+		return err
+	}
+	nodes := l.client.pool.All(ctx)
+	ctx, cancel = context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	contradictions := make([]error, len(nodes))
+	var all sync.WaitGroup
+	for i, node := range nodes {
+		all.Go(func() {
+			_, err := l.checkpointOf(ctx, node)
+			if failed, ok := errors.AsType[*VerificationError](err); ok && failed.Evidence != nil {
+				contradictions[i] = err
+			}
+		})
+	}
+	all.Wait()
+	return errors.Join(contradictions...)
 }
 
 // Standing is the result of comparing one replica with the trusted history.

@@ -166,9 +166,10 @@ func (l *Ledger) commit(ctx context.Context, call *routing.Call, request *format
 	return committed, nil
 }
 
-// hasSameMark compares whether two puts are amendments, unless the logged one is missing its value.
+// hasSameMark compares the marks of two puts and whether they are amendments, unless the logged one is missing its value.
 func hasSameMark(logged, sent formats.Write) bool {
-	return logged.Contents == nil || isAmendment(logged.Contents) == isAmendment(sent.Contents)
+	return logged.Contents == nil ||
+		(sent.Contents != nil && isAmendment(logged.Contents) == isAmendment(sent.Contents) && markOf(logged.Contents) == markOf(sent.Contents))
 }
 
 func isSameWrite(logged Operation, sent formats.Write) bool {

@@ -36,6 +36,8 @@ type Entry struct {
 	Value       []byte
 	ContentType string
 	Attributes  []Attribute
+	// Mark is the authority that the put claims with [Marking], if the state is [Present]. Without one, see [Ledger.UnmarkedAuthority].
+	Mark Authority
 	// Index is the log index of the write, and Revision counts the writes of the key. Both are 0 if it was never written.
 	Index, Revision uint64
 	// ExpiresAt is zero if the value does not expire.
@@ -63,7 +65,7 @@ func newEntry(key string, reading verify.Reading) Entry {
 	case reading.ErasedBy != 0:
 		entry.State = Erased
 	default:
-		entry.State, entry.Value = Present, write.Contents.Value
+		entry.State, entry.Value, entry.Mark = Present, write.Contents.Value, markOf(write.Contents)
 		entry.ContentType, entry.Attributes = decodeAttributes(write.Contents.Attributes)
 	}
 	if reading.Transaction != nil {

@@ -45,6 +45,9 @@ type certifier struct {
 // Name returns the name of the ledger.
 func (l *Ledger) Name() string { return l.name }
 
+// Client returns the client that the ledger belongs to.
+func (l *Ledger) Client() *Client { return l.client }
+
 func (l *Ledger) origin() string { return l.client.cluster + "/" + l.name }
 
 // certify verifies each note once, although many concurrent responses carry it.

@@ -103,6 +103,10 @@ func (l *Ledger) transaction(ctx context.Context, index uint64, withValues bool)
 	if err == nil && tx.Index != index {
 		err = fmt.Errorf("it has transaction %d instead of %d", tx.Index, index)
 	}
+	// Metadata is never erased. Without its stamp, the puts would seem to have full authority.
+	if err == nil && len(tx.MetaSalt()) == 0 {
+		err = fmt.Errorf("the metadata of transaction %d is missing", index)
+	}
 	if err != nil {
 		return nil, nil, s.reject(err)
 	}

@@ -35,6 +35,7 @@ type writeOptions struct {
 	contentType    string
 	expiresAt      time.Time
 	amended        map[string]bool
+	marked         map[string]Authority
 }
 
 func precondition(key string, condition byte, number uint64) WriteOption {
@@ -116,6 +117,7 @@ func (w *Write) operation(o *writeOptions) (formats.Write, error) {
 	if err != nil {
 		return formats.Write{}, invalid("the content type and attributes of key %q must be UTF-8", w.Key)
 	}
+	encoded = append(encoded, marks[o.marked[w.Key]]...)
 	if o.amended[w.Key] {
 		encoded = append(encoded, amendmentMark...)
 	}

@@ -11,16 +11,27 @@ import (
 
 // findDocument describes an SBOM or an attestation of the artifact, or an erased value that may have named one. It returns an empty
 // string if there is none. The search must be complete.
-func (s *search) findDocument(ctx context.Context) (string, error) {
+func (s *search) findDocument(ctx context.Context, otherDigests []string) (string, error) {
 	identities := slices.Clone(s.identities)
 	for _, identity := range s.identities {
 		identities = append(identities, identity.implied()...)
 	}
+	subjects := slices.Clone(otherDigests)
 	for _, identity := range distinct(identities) {
 		if document := s.view.findAttached(identity); document != "" {
 			return document, nil
 		}
-		if document, err := s.view.findAttested(ctx, identity); document != "" || err != nil {
+		switch identity.kind {
+		case commitKind:
+			subjects = append(subjects, identity.commit)
+			continue
+		case digestKind:
+			subjects = append(subjects, identity.key.String())
+		}
+		subjects = append(subjects, s.view.records[identity.key].otherDigests...)
+	}
+	for _, subject := range slices.Compact(slices.Sorted(slices.Values(subjects))) {
+		if document, err := s.view.findAttested(ctx, subject); document != "" || err != nil {
 			return document, err
 		}
 	}
@@ -41,8 +52,8 @@ func (v *view) findAttached(of identity) string {
 			if write.State != quorate.Erased || v.retractions.coversFact(erasureFact(key), write.ErasedBy) {
 				continue
 			}
-			// Replacing a value deliberately after its erasure accepts the loss.
-			isReplaced := slices.ContainsFunc(history[i+1:], func(later quorate.Version) bool { return later.Exists() && !later.IsAmendment })
+			// A lift that replaces a value after its erasure accepts the loss.
+			isReplaced := slices.ContainsFunc(history[i+1:], func(later quorate.Version) bool { return replacesWith(later, quorate.Lift) })
 			if !isReplaced || !wasLastValue(write, history) {
 				return fmt.Sprintf("an erased value under %s, which may have named an SBOM", key)
 			}
@@ -51,14 +62,7 @@ func (v *view) findAttached(of identity) string {
 	return ""
 }
 
-func (v *view) findAttested(ctx context.Context, of identity) (string, error) {
-	subject := of.commit
-	switch of.kind {
-	case packageKind:
-		return "", nil
-	case digestKind:
-		subject = of.key.String()
-	}
+func (v *view) findAttested(ctx context.Context, subject string) (string, error) {
 	prefix := "attestation/" + subject + "/"
 	for entry, err := range v.ledger.Scan(ctx, quorate.Prefix(prefix), quorate.WithAbsent(), quorate.ForVerdict()) {
 		if err != nil {

@@ -52,7 +52,7 @@ func wantError(t *testing.T, err, target error, words string) {
 }
 
 // randomWrite applies one random operation to an artifact or to its only possible alias. It returns the transaction, if it wrote one.
-func (f fixture) randomWrite(random *rand.Rand, own, alias notary.Digest, earlier []*quorate.Committed) *quorate.Committed {
+func (f fixture) randomWrite(random *rand.Rand, writer *quorate.Ledger, own, alias notary.Digest, earlier []*quorate.Committed) *quorate.Committed {
 	pick := func(choices ...string) string { return choices[random.IntN(len(choices))] }
 	entryKey := "notary/digest/" + own.String()
 	var opts []quorate.WriteOption
@@ -62,16 +62,23 @@ func (f fixture) randomWrite(random *rand.Rand, own, alias notary.Digest, earlie
 	if random.IntN(12) == 0 {
 		opts = append(opts, quorate.ExpiresAt(time.Now().Add(time.Hour)))
 	}
+	// An unmarked put has the authority of its author, who is either an administrator or a writer.
+	authority := quorate.Authority(random.IntN(3))
+	opts = append(opts, quorate.Marking(authority, own.String(), alias.String(), entryKey))
+	author := f
+	if authority == quorate.NoAuthority && random.IntN(2) == 0 {
+		author.ledger = writer
+	}
 	listed := fmt.Sprintf(`"hash:%s"`, alias)
 	switch operation := random.IntN(20); {
 	case operation < 7:
 		status := notary.Verdict(pick("trusted", "trusted", "trusted", "trusted", "untrusted", "unsupported", "junk"))
-		return f.put(own.String(), record(own, status, pick("", fmt.Sprintf(`"image.manifest":"sha256:%s"`, alias))), opts...)
+		return author.put(own.String(), record(own, status, pick("", fmt.Sprintf(`"image.manifest":"sha256:%s"`, alias))), opts...)
 	case operation < 9:
-		return f.put(alias.String(), record(alias, notary.Verdict(pick("trusted", "untrusted", "unsupported", "junk")), ""), opts...)
+		return author.put(alias.String(), record(alias, notary.Verdict(pick("trusted", "untrusted", "unsupported", "junk")), ""), opts...)
 	case operation < 13:
 		entry := fmt.Sprintf(`{"refers_to":[%s],"known_as":[%s],"restated":[%s]}`, pick("", listed), pick("", listed), pick("", "", listed))
-		return f.put(entryKey, pick(entry, entry, entry, "junk"), opts...)
+		return author.put(entryKey, pick(entry, entry, entry, "junk"), opts...)
 	case operation < 15:
 		committed, err := f.ledger.Delete(f.Context(), pick(own.String(), alias.String(), entryKey))
 		if !errors.Is(err, quorate.ErrNotFound) {
@@ -98,6 +105,7 @@ func TestRandomHistoriesAreReadAsByTheCommandLine(t *testing.T) {
 	// Every verdict reads all retractions, so each ledger has only a few artifacts.
 	for seed := range uint64(8) {
 		f, random := newFixture(t), rand.New(rand.NewPCG(seed, 0))
+		writer := f.as("writer")
 		var digests []notary.Digest
 		for i := range 12 {
 			own, alias := artifact(fmt.Sprint("own", i), nil).Digest, artifact(fmt.Sprint("alias", i), nil).Digest
@@ -105,7 +113,7 @@ func TestRandomHistoriesAreReadAsByTheCommandLine(t *testing.T) {
 				f.put(own.String(), record(own, notary.Trusted, "")), f.put(alias.String(), record(alias, notary.Untrusted, "")),
 			}
 			for range 2 + random.IntN(7) {
-				if committed := f.randomWrite(random, own, alias, earlier); committed != nil {
+				if committed := f.randomWrite(random, writer, own, alias, earlier); committed != nil {
 					earlier = append(earlier, committed)
 				}
 			}
@@ -115,23 +123,25 @@ func TestRandomHistoriesAreReadAsByTheCommandLine(t *testing.T) {
 			counts[verdict]++
 		}
 	}
+	delete(counts, undecided)
 	if t.Log(counts); len(counts) < 5 {
 		t.Fatal("some verdict did not occur")
 	}
 }
 
-func TestOnlyAReplacementLiftsAWithdrawal(t *testing.T) {
+func TestOnlyAMarkedReplacementLiftsAWithdrawal(t *testing.T) {
 	f := newFixture(t)
 	app, wheel := artifact("app", nil), artifact("wheel", map[string]string{"purl": "pkg:pypi/demo@1.0"})
 	key := app.Digest.String()
 	for _, withdrawn := range []notary.Verdict{notary.Unsupported, notary.Untrusted} {
 		f.put(key, record(app.Digest, withdrawn, ""), quorate.Amending(key))
-		f.put(key, record(app.Digest, notary.Trusted, ""), quorate.Amending(key))
+		f.put(key, record(app.Digest, notary.Trusted, ""), quorate.Amending(key), quorate.Marking(quorate.Lift, key))
+		f.put(key, record(app.Digest, notary.Trusted, ""), quorate.Marking(quorate.Approve, key))
 		f.want(app.Digest, withdrawn)
 	}
-	f.erase(key, 3)
+	f.erase(key, 6)
 	f.want(app.Digest, notary.Untrusted)
-	f.notarize(app)
+	f.notarize(app, notary.Retrust())
 	f.want(app.Digest, notary.Trusted)
 
 	// Deleting the status of an alias does not lift it either.
@@ -169,8 +179,10 @@ func TestEarlierValuesOfAnAliasEntry(t *testing.T) {
 	// The second write only copied the alias.
 	f.retract(added.Index)
 	f.want(app.Digest, notary.Trusted)
-	// Only the erasure of the last value damages the entry.
+	// Only the erasure of the last value damages the entry for good.
 	f.erase(key, 2)
+	f.want(app.Digest, undecided)
+	f.run("retract", "hash:"+app.Digest.String(), "--erased")
 	f.want(app.Digest, notary.Trusted)
 	f.erase(key, 3)
 	f.want(app.Digest, notary.Invalid)
@@ -243,6 +255,8 @@ func TestABuilderRecordsButCannotLift(t *testing.T) {
 	for _, version := range []string{"1", "2", "3"} {
 		ok(t, build(artifact("app", map[string]string{"purl": "pkg:npm/app@" + version})))
 	}
+	// There is nothing to lift.
+	ok(t, build(app, notary.Retrust()))
 	f.want(app.Digest, notary.Trusted)
 
 	hash := "hash:" + app.Digest.String()
@@ -250,28 +264,35 @@ func TestABuilderRecordsButCannotLift(t *testing.T) {
 		notary.Untrusted:   func() { f.run("untrust", hash) },
 		notary.Unsupported: func() { f.run("unsupport", hash) },
 		// This has no seal, like the withdrawals of earlier releases.
-		notary.Invalid: func() { f.put(app.Digest.String(), "junk") },
+		notary.Invalid: func() {
+			f.put(app.Digest.String(), record(app.Digest, notary.Untrusted, ""))
+			f.put(app.Digest.String(), "junk")
+		},
 	} {
 		withdraw()
-		wantError(t, build(app), notary.ErrLiftDenied, "role notary")
+		wantError(t, build(app), notary.ErrRetrustRequired, "Retrust")
 		wantError(t, build(app, notary.Retrust()), notary.ErrLiftDenied, "role notary")
 		f.want(app.Digest, verdict)
-		f.notarize(app)
+		f.notarize(app, notary.Retrust())
 		ok(t, build(app))
 		f.want(app.Digest, notary.Trusted)
 	}
 
 	f.run("untrust", "pkg:npm/app@1")
-	ok(t, build(app))
+	wantError(t, build(app), notary.ErrRetrustRequired, "pkg:npm/app@1")
 	wantError(t, build(app, notary.Retrust()), notary.ErrLiftDenied, "")
 	f.want(app.Digest, notary.Untrusted)
 	f.notarize(app, notary.Retrust())
 	f.want(app.Digest, notary.Trusted)
 
-	// A writer's lift leaves the seal behind.
-	f.run("untrust", hash)
-	_, err := notary.Notarize(t.Context(), f.as("writer"), app)
-	ok(t, err)
+	// A value that is not a record, and that hides no withdrawal, is replaced without a lift.
+	f.put(app.Digest.String(), "junk")
+	f.want(app.Digest, notary.Invalid)
+	f.notarize(app)
+	f.want(app.Digest, notary.Trusted)
+
+	// The lift of an earlier release leaves the seal behind.
+	f.put("_seal/"+app.Digest.String(), "")
 	wantError(t, build(app), quorate.ErrDenied, "sealed")
 	f.notarize(app, notary.Retrust())
 	ok(t, build(app))
@@ -296,23 +317,18 @@ func TestRetractingWhatAStolenKeyWrote(t *testing.T) {
 }
 
 func TestALiftInAHardenedClusterNeedsASigningKey(t *testing.T) {
-	cluster := testcluster.Start(t, 1, "--hardened")
-	for _, variable := range cluster.Environment() {
-		name, value, _ := strings.Cut(variable, "=")
-		t.Setenv(name, value)
-	}
-	f := fixture{T: t, cluster: cluster, ledger: connect(t, "default")}
+	f := inCluster(t, testcluster.Start(t, 1, "--hardened"))
 	app := artifact("app", nil)
 	unsigned, signing := f.as("notary"), connect(t, "default", f.newKey("security", "notary", "--sign"))
-	notarize := func(ledger *quorate.Ledger) error {
-		_, err := notary.Notarize(t.Context(), ledger, app)
+	notarize := func(ledger *quorate.Ledger, opts ...notary.Option) error {
+		_, err := notary.Notarize(t.Context(), ledger, app, opts...)
 		return err
 	}
 	ok(t, notarize(unsigned))
 	f.run("untrust", "hash:"+app.Digest.String())
-	wantError(t, notarize(unsigned), notary.ErrLiftDenied, "signing key")
+	wantError(t, notarize(unsigned, notary.Retrust()), notary.ErrLiftDenied, "signing key")
 	f.want(app.Digest, notary.Untrusted)
-	ok(t, notarize(signing))
+	ok(t, notarize(signing, notary.Retrust()))
 	f.want(app.Digest, notary.Trusted)
 
 	// A trusted record that is still sealed can be amended without a signature.
@@ -321,34 +337,33 @@ func TestALiftInAHardenedClusterNeedsASigningKey(t *testing.T) {
 	f.want(app.Digest, notary.Trusted)
 }
 
-// wantStrict checks what AuthenticateStrict says about an artifact that is trusted. The words are empty if it must pass.
-func (f fixture) wantStrict(digest notary.Digest, words string) {
-	f.Helper()
-	f.want(digest, notary.Trusted)
-	if _, err := notary.AuthenticateStrict(f.Context(), f.ledger, digest); words == "" {
-		ok(f.T, err)
-	} else {
-		wantError(f.T, err, notary.ErrCannotDecide, words)
-	}
-}
-
-func TestAStrictCheckDoesNotPassUncheckedComponents(t *testing.T) {
+func TestAnArtifactWithDocumentsIsNotDecided(t *testing.T) {
 	f := newFixture(t)
 	const contents = `{"bomFormat":"CycloneDX","components":[{"name":"a","purl":"pkg:npm/a@1"}]}`
 	app, sbom := artifact("app", nil), artifact(contents, nil).Digest
 	key := app.Digest.String()
 	f.notarize(app)
-	f.wantStrict(app.Digest, "")
+	f.want(app.Digest, notary.Trusted)
 	f.run("notarize", f.file("app", "app"), "--sbom", f.file("sbom.json", contents))
 	f.notarize(app)
-	f.wantStrict(app.Digest, sbom.String())
+	f.wantUndecided(app.Digest, sbom.String())
 	f.run("retract", "hash:"+key, "--document", sbom.String())
-	f.wantStrict(app.Digest, "")
+	f.want(app.Digest, notary.Trusted)
 
+	// The erased record may have been an untrust, and it may have named an SBOM. Each needs its own decision.
 	f.erase(key, 1)
-	f.wantStrict(app.Digest, "erased")
+	f.want(app.Digest, notary.Untrusted)
+	f.notarize(app, notary.Retrust())
+	f.wantUndecided(app.Digest, "erased")
 	f.run("retract", "hash:"+key, "--erased")
-	f.wantStrict(app.Digest, "")
+	f.want(app.Digest, notary.Trusted)
+	// A retrust settles the first in advance, even if it has nothing to lift.
+	replaced := f.notarize(app).Operations[0].Revision
+	f.notarize(app, notary.Retrust())
+	f.erase(key, replaced)
+	f.wantUndecided(app.Digest, "erased")
+	f.run("retract", "hash:"+key, "--erased")
+	f.want(app.Digest, notary.Trusted)
 
 	manifest := artifact("manifest", nil).Digest
 	f.notarize(artifact("app", map[string]string{"image.manifest": "sha256:" + manifest.String()}))
@@ -357,9 +372,9 @@ func TestAStrictCheckDoesNotPassUncheckedComponents(t *testing.T) {
 	for entry, err := range f.ledger.Scan(t.Context(), quorate.Prefix("attestation/")) {
 		ok(t, err)
 		f.run("delete", entry.Key)
-		f.wantStrict(app.Digest, "attestation")
+		f.wantUndecided(app.Digest, "attestation")
 		f.run("retract", "hash:"+key, "--document", filepath.Base(entry.Key))
-		f.wantStrict(app.Digest, "")
+		f.want(app.Digest, notary.Trusted)
 		return
 	}
 	t.Fatal("the attestation is not in the index")

@@ -1,25 +1,25 @@
 package notary
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
+	"strings"
 
 	quorate "github.com/quorate/quorate/client/go"
 )
 
-const (
-	// While this key exists, the ledger lifts an untrust only on request.
-	explicitRetrustKey = "notary/explicit-retrust"
-	// One of the conflicting writers succeeds in each round, so this is also how many can be served at once.
-	maxConflicts = 256
-)
+// One of the conflicting writers succeeds in each round, so this is also how many can be served at once.
+const maxConflicts = 256
 
-// ErrRetrustRequired means that nothing was written, because the ledger lifts an untrust only with [Retrust].
-var ErrRetrustRequired = errors.New("the ledger requires an explicit retrust")
+// reasonName is the metadata that says why a status was given.
+const reasonName = "status.reason"
+
+// ErrRetrustRequired means that nothing was written, because the artifact is untrusted or unsupported. Only [Retrust] lifts that.
+var ErrRetrustRequired = errors.New("lifting a refusal requires an explicit retrust")
 
 // ErrLiftDenied means that nothing was written, because the record would lift a refusal and the caller may not do that: its role is
 // builder, or the cluster is hardened and its key is not a signing key. The error wraps the node's [*quorate.RejectedError].
@@ -32,7 +32,7 @@ const (
 	reasonSignatureRequired = "admin_signature_required"
 )
 
-// Artifact is what [Notarize] records. Only the digest is required.
+// Artifact is what [Notarize] records. Only the digest is required. For a file, start with [IdentifyFile].
 type Artifact struct {
 	Digest Digest
 	Name   string
@@ -41,12 +41,16 @@ type Artifact struct {
 	Signer string
 	// Metadata may have the key "purl". The artifact then fails if that package URL is untrusted.
 	Metadata map[string]string
+
+	// These are set by [IdentifyFile].
+	otherDigests []string
+	mayBePackage bool
 }
 
 // Notarized is the result of [Notarize].
 type Notarized struct {
 	*quorate.Committed
-	// LiftedUntrust reports that the record replaced an untrust. It is always false for a principal that may not read the ledger.
+	// LiftedUntrust reports that the record replaced an untrust.
 	LiftedUntrust bool
 }
 
@@ -58,17 +62,18 @@ type options struct {
 	reason  string
 }
 
-// Retrust lifts an untrust deliberately, like `quorate notarize --retrust`.
+// Retrust lifts an untrust or the status unsupported, like `quorate notarize --retrust`.
 func Retrust() Option { return func(o *options) { o.retrust = true } }
 
 // Reason states why the artifact is trusted, for example after an untrust. It is stored as the metadata "status.reason".
 func Reason(text string) Option { return func(o *options) { o.reason = text } }
 
-// Notarize records an artifact as trusted, replacing any earlier status. [Authenticate] still refuses the artifact if another of
-// its identities is untrusted.
+// Notarize records an artifact as trusted, which needs the role builder or notary. The approval adds to an earlier record: it keeps
+// the name, the size, and the metadata that it does not replace.
 //
-// The role builder suffices unless the artifact is untrusted or unsupported. Lifting that needs the role notary or writer and, in a
-// hardened cluster, a signing key. Otherwise, the error is [ErrLiftDenied].
+// If the artifact is unsupported, or untrusted under any identity, the error is [ErrRetrustRequired]. With [Retrust], lifting that
+// needs the role notary and, in a hardened cluster, a signing key. Otherwise, the error is [ErrLiftDenied]. An advisory is never
+// lifted, so [Authenticate] may still refuse the artifact.
 func Notarize(ctx context.Context, ledger *quorate.Ledger, artifact Artifact, opts ...Option) (*Notarized, error) {
 	var o options
 	for _, apply := range opts {
@@ -77,42 +82,67 @@ func Notarize(ctx context.Context, ledger *quorate.Ledger, artifact Artifact, op
 	if artifact.Digest == (Digest{}) {
 		return nil, fmt.Errorf("%w: the artifact has no digest", quorate.ErrInvalidArgument)
 	}
-	record := artifact.encode(o.reason)
 	for conflicts := 0; ; conflicts++ {
-		v := newView(ledger)
-		err := v.begin(ctx, artifact.Digest, explicitRetrustKey, sealKey(artifact.Digest))
-		if errors.Is(err, quorate.ErrDenied) {
-			return notarizeUnread(ctx, ledger, artifact.Digest, record)
-		}
-		if err != nil {
-			return nil, err
-		}
-		notarized, err := v.notarize(ctx, artifact.Digest, record, o.retrust)
+		notarized, err := newView(ledger).notarize(ctx, artifact, o)
 		if !errors.Is(err, quorate.ErrPreconditionFailed) || conflicts == maxConflicts {
 			return notarized, err
 		}
 	}
 }
 
-func (a Artifact) encode(reason string) []byte {
-	kind, metadata := "file", map[string]string{}
-	if a.Name == "" {
-		kind = "hash"
-	}
-	maps.Copy(metadata, a.Metadata)
-	if reason != "" {
-		metadata["status.reason"] = reason
-	}
-	return encode(struct {
-		Name, Kind   string
-		Size         uint64
-		Hash, Signer string
-		Metadata     map[string]string
-		Status       Verdict
-	}{cmp.Or(a.Name, a.Digest.String()), kind, a.Size, a.Digest.String(), a.Signer, metadata, Trusted})
+// approval is a trusted record as it is stored.
+type approval struct {
+	Name, Kind    string
+	Size          json.RawMessage
+	Hash, Signer  string
+	Metadata      map[string]json.RawMessage
+	Status        Verdict
+	Digests       []string `json:",omitempty"`
+	Inherited     []string `json:",omitempty"`
+	UnreadPackage bool     `json:",omitempty"`
 }
 
-// encode is for values that consist of strings and integers, which always have an encoding.
+func (a Artifact) approval(reason string) *approval {
+	record := &approval{
+		Name: a.Name, Kind: "file", Size: encode(a.Size), Hash: a.Digest.String(), Signer: a.Signer,
+		Metadata: map[string]json.RawMessage{}, Status: Trusted, Digests: a.otherDigests, UnreadPackage: a.mayBePackage,
+	}
+	if a.Name == "" {
+		record.Name, record.Kind = record.Hash, "hash"
+	}
+	for name, value := range a.Metadata {
+		record.Metadata[name] = encode(value)
+	}
+	if reason != "" {
+		record.Metadata[reasonName] = encode(reason)
+	}
+	return record
+}
+
+// addTo copies what the previous record says and this one does not.
+func (a *approval) addTo(previous *Record, digest Digest) {
+	// Decoded numbers could lose digits. This cannot fail for a value that was read as a record.
+	var size json.RawMessage
+	var metadata map[string]json.RawMessage
+	decodeFields(withoutPythonisms(previous.value), map[string]any{"Size": &size, "Metadata": &metadata})
+	if previous.Kind != "hash" || a.Name == a.Hash {
+		a.Name = previous.Name
+	}
+	if previous.Kind != "hash" {
+		a.Kind, a.Size = previous.Kind, size
+	}
+	// The numbers of two lists of SBOMs would collide. The earlier ones count anyway.
+	hasSBOMs := len(parseRecord(digest, encode(a)).sboms()) > 0
+	for _, name := range slices.Sorted(maps.Keys(metadata)) {
+		// The manifest says which layers the previous approver has verified.
+		isPersonal := strings.HasPrefix(name, "status.") || name == "image.manifest"
+		if a.Metadata[name] == nil && !isPersonal && !(hasSBOMs && strings.HasPrefix(name, "sbom.")) {
+			a.Metadata[name], a.Inherited = metadata[name], append(a.Inherited, name)
+		}
+	}
+}
+
+// encode is for values that consist of strings, integers and valid JSON, which always have an encoding.
 func encode(value any) []byte {
 	encoded, _ := json.Marshal(value)
 	return encoded
@@ -120,38 +150,52 @@ func encode(value any) []byte {
 
 var asJSON = quorate.ContentType("application/json")
 
-// notarizeUnread is for the role writer, which cannot look for an untrust, but can test the ledger's setting with a precondition.
-func notarizeUnread(ctx context.Context, ledger *quorate.Ledger, digest Digest, record []byte) (*Notarized, error) {
-	committed, err := ledger.Put(ctx, digest.String(), record, asJSON, quorate.IfAbsent(explicitRetrustKey))
-	if errors.Is(err, quorate.ErrPreconditionFailed) {
-		return nil, fmt.Errorf("%w, and this principal may not read it to check for an untrust; it needs the role notary", ErrRetrustRequired)
+// notarize makes one attempt, with a new view.
+func (v *view) notarize(ctx context.Context, artifact Artifact, o options) (*Notarized, error) {
+	digest := artifact.Digest
+	if err := v.begin(ctx, digest, sealKey(digest)); err != nil {
+		return nil, err
 	}
-	if err != nil {
-		// An unsigned write is rejected if the record is sealed. In a signed ledger, the remedy is the same.
-		return nil, explain(err, digest, true)
-	}
-	return &Notarized{Committed: committed}, nil
-}
-
-func (v *view) notarize(ctx context.Context, digest Digest, record []byte, retrust bool) (*Notarized, error) {
 	s, err := v.judge(ctx, digest)
 	if err != nil {
 		return nil, err
 	}
-	setting := v.current[explicitRetrustKey]
-	if verdict, _ := s.result(s.own.verdict()); verdict.isUntrusted() && !retrust && (setting.Exists() || setting.State == quorate.Erased) {
-		return nil, fmt.Errorf("%w: sha256:%s has the verdict %s", ErrRetrustRequired, digest, verdict)
+	if !o.retrust && (s.own.needsLift || s.withdrawal.Verdict.isUntrusted()) {
+		return nil, fmt.Errorf("%w: %v; if that no longer applies, pass notary.Retrust()", ErrRetrustRequired, s.standing())
 	}
-	p := newPlan(s, record, retrust)
-	// Replacing a trusted record allows the old one to be erased later. A caller that may not replace it amends it instead.
-	committed, err := p.commit(ctx, p.replacesRecord)
-	if reason := rejection(err); p.replacesRecord && !p.lifts && (reason == reasonAmendmentRequired || reason == reasonSignatureRequired) {
-		committed, err = p.commit(ctx, false)
+	record := artifact.approval(o.reason)
+	if s.own.record != nil && !s.own.isRemoved {
+		record.addTo(s.own.record, digest)
+	}
+	p := newPlan(s, encode(record), o.retrust)
+	isIndexed, err := v.isIndexed(ctx)
+	// This package does not write the alias entries of withdrawals, so it can vouch only for a ledger that has none.
+	if err == nil && !isIndexed {
+		p.marksIndexed, err = v.hasNoWithdrawal(ctx)
 	}
 	if err != nil {
-		return nil, explain(err, digest, p.lifts)
+		return nil, err
 	}
-	return &Notarized{committed, s.own.status.isUntrusted()}, nil
+	// A caller that may not replace a trusted record amends it instead.
+	committed, err := p.commit(ctx, false)
+	lacksAuthority := slices.Contains([]string{reasonSealed, reasonAmendmentRequired, reasonSignatureRequired}, rejection(err))
+	if lacksAuthority && p.mayReplace && !p.liftsRecord {
+		committed, err = p.commit(ctx, true)
+	}
+	if err != nil {
+		return nil, explain(err, digest, p.lifts())
+	}
+	return &Notarized{committed, s.own.needsLift && s.own.status.isUntrusted()}, nil
+}
+
+// standing describes the withdrawal that a trusted record would contradict.
+func (s *search) standing() *VerdictError {
+	if s.own.needsLift {
+		return &VerdictError{Digest: s.digest, Verdict: s.own.status, Reason: s.own.reason()}
+	}
+	withdrawal := s.withdrawal
+	withdrawal.Digest = s.digest
+	return &withdrawal
 }
 
 // rejection returns the reason for which a node refused a write, if it is certain that nothing was written.

@@ -30,7 +30,7 @@ func ok(t *testing.T, err error) {
 	}
 }
 
-// fixture is an empty ledger, with both clients.
+// fixture is a ledger, with both clients.
 type fixture struct {
 	*testing.T
 	cluster *testcluster.Cluster
@@ -39,7 +39,23 @@ type fixture struct {
 
 var ledgers atomic.Int32
 
+// newFixture returns a new ledger, which its first approval has marked as indexed.
 func newFixture(t *testing.T) fixture {
+	f := newEmptyFixture(t)
+	f.notarize(artifact("the first approval", nil))
+	return f
+}
+
+// inCluster returns the default ledger of another cluster than the shared one.
+func inCluster(t *testing.T, cluster *testcluster.Cluster) fixture {
+	for _, variable := range cluster.Environment() {
+		name, value, _ := strings.Cut(variable, "=")
+		t.Setenv(name, value)
+	}
+	return fixture{T: t, cluster: cluster, ledger: connect(t, "default")}
+}
+
+func newEmptyFixture(t *testing.T) fixture {
 	f, name := fixture{T: t, cluster: testcluster.Shared.With(t)}, fmt.Sprint("test-", ledgers.Add(1))
 	f.cluster.Run("ledger", "create", name)
 	f.ledger = connect(t, name)
@@ -70,33 +86,56 @@ func (f fixture) newKey(principal, role string, flags ...string) quorate.Option 
 	return quorate.WithAPIKey(string(key))
 }
 
+// undecided stands for [notary.ErrCannotDecide].
+const undecided notary.Verdict = "undecided"
+
 func (f fixture) verdict(digest notary.Digest, requirements ...notary.Requirement) notary.Verdict {
 	f.Helper()
-	_, err := notary.Authenticate(f.Context(), f.ledger, digest, requirements...)
+	return f.outcome(notary.Authenticate(f.Context(), f.ledger, digest, requirements...))
+}
+
+func (f fixture) outcome(_ *notary.Record, err error) notary.Verdict {
+	f.Helper()
 	if refused, isVerdict := errors.AsType[*notary.VerdictError](err); isVerdict && errors.Is(err, notary.ErrNotTrusted) {
 		return refused.Verdict
+	}
+	if errors.Is(err, notary.ErrCannotDecide) {
+		return undecided
 	}
 	ok(f.T, err)
 	return notary.Trusted
 }
 
-// agreed returns the verdicts, which must be those of the command line.
-func (f fixture) agreed(digests ...notary.Digest) (verdicts []notary.Verdict) {
+// statuses returns what the command line says about these artifacts.
+func (f fixture) statuses(names ...string) (statuses []notary.Verdict) {
 	f.Helper()
-	args := []string{"authenticate", "--ledger", f.ledger.Name(), "-o", "json"}
-	for _, digest := range digests {
-		args = append(args, "hash:"+digest.String())
-	}
+	args := append([]string{"authenticate", "--ledger", f.ledger.Name(), "-o", "json"}, names...)
 	output, _ := f.cluster.Command(testcluster.Binary(), args...).Output()
 	var report struct {
 		Artifacts []struct{ Status notary.Verdict }
 	}
-	if err := json.Unmarshal(output, &report); err != nil || len(report.Artifacts) != len(digests) {
+	if err := json.Unmarshal(output, &report); err != nil || len(report.Artifacts) != len(names) {
 		f.Fatalf("%v: %s", err, output)
 	}
-	for i, digest := range digests {
-		if verdicts = append(verdicts, f.verdict(digest)); verdicts[i] != report.Artifacts[i].Status {
-			f.Errorf("artifact %d is %s, but the command line says %s: %s", i, verdicts[i], report.Artifacts[i].Status, f.run("get", digest.String()))
+	for _, artifact := range report.Artifacts {
+		statuses = append(statuses, artifact.Status)
+	}
+	return statuses
+}
+
+// agreed returns the verdicts, which must be those of the command line. Only an erased value may be left undecided.
+func (f fixture) agreed(digests ...notary.Digest) (verdicts []notary.Verdict) {
+	f.Helper()
+	var names []string
+	for _, digest := range digests {
+		names = append(names, "hash:"+digest.String())
+	}
+	for i, status := range f.statuses(names...) {
+		record, err := notary.Authenticate(f.Context(), f.ledger, digests[i])
+		verdicts = append(verdicts, f.outcome(record, err))
+		isErased := verdicts[i] == undecided && status == notary.Invalid && strings.Contains(err.Error(), "an erased value")
+		if verdicts[i] != status && !isErased {
+			f.Errorf("artifact %d is %s (%v), but the command line says %s: %s", i, verdicts[i], err, status, f.run("history", digests[i].String()))
 		}
 	}
 	return verdicts
@@ -121,7 +160,7 @@ func (f fixture) notarize(a notary.Artifact, opts ...notary.Option) *notary.Nota
 }
 
 func TestTheCasesThatAllInterfacesShare(t *testing.T) {
-	f := newFixture(t)
+	f := newEmptyFixture(t)
 	script, err := filepath.Abs("../../../tests/verdicts/cases")
 	ok(t, err)
 	cases := f.cluster.Command(script)
@@ -181,6 +220,8 @@ func TestMalformedRecordsAreReadAsByTheCommandLine(t *testing.T) {
 		`"Size":1,"Metadata":{"a":` + nested(125) + `}}`, `"Size":1,"Metadata":{"a":` + nested(126) + `,"a":1}}`,
 		`"Size":1,"Other":` + nested(200) + `}`, `"Size":1,"Metadata":{"a":"\"` + nested(200) + `"}}`,
 		`"Size":1,"Signer":"\udcff","\ud83d":1}`, `"Size":1,"Signer":"\udcfg"}`,
+		`"Size":1,"Digests":[null]}`, `"Size":1,"Digests":null}`, `"Size":1,"Digests":["x"],"Inherited":["a","a"]}`, `"Size":1,"Inherited":[1]}`,
+		`"Size":1,"Inherited":[null]}`, `"Size":1,"UnreadPackage":"no"}`,
 		"\"Size\":1,\"Other\":\"\xff\"}", "\"Size\":1,\"Other\":\"\xff\",\"Metadata\":{\"a\":NaN}}",
 	} {
 		digests = append(digests, artifact(fmt.Sprint(i), nil).Digest)
@@ -214,25 +255,23 @@ func TestMalformedAliasEntriesAreReadAsByTheCommandLine(t *testing.T) {
 func TestLiftingAnUntrust(t *testing.T) {
 	f := newFixture(t)
 	app, writer := artifact("app", nil), f.as("writer")
-	hash := "hash:" + app.Digest.String()
 	_, err := notary.Notarize(t.Context(), writer, app)
-	ok(t, err)
-	f.want(app.Digest, notary.Trusted)
-	f.run("untrust", hash)
-	if !f.notarize(app).LiftedUntrust || f.notarize(app).LiftedUntrust {
-		t.Fatal("only the first record lifts an untrust")
-	}
+	wantError(t, err, quorate.ErrDenied, "")
+	_, err = writer.Put(t.Context(), app.Digest.String(), []byte(record(app.Digest, notary.Trusted, "")), quorate.Marking(quorate.Approve, app.Digest.String()))
+	wantError(t, err, quorate.ErrDenied, "")
+	f.want(app.Digest, notary.Unknown)
 
-	f.run("notary", "settings", "--retrust", "explicit")
-	f.run("untrust", hash)
-	for _, ledger := range []*quorate.Ledger{f.ledger, writer} {
-		if _, err := notary.Notarize(t.Context(), ledger, app); !errors.Is(err, notary.ErrRetrustRequired) {
-			t.Fatal(err)
+	for command, verdict := range map[string]notary.Verdict{"untrust": notary.Untrusted, "unsupport": notary.Unsupported} {
+		f.run(command, "hash:"+app.Digest.String(), "--reason", "too old")
+		_, err := notary.Notarize(t.Context(), f.ledger, app)
+		wantError(t, err, notary.ErrRetrustRequired, "too old")
+		f.want(app.Digest, verdict)
+		lift, repetition := f.notarize(app, notary.Retrust()), f.notarize(app, notary.Retrust(), notary.Reason("false alarm"))
+		if lift.LiftedUntrust != (verdict == notary.Untrusted) || repetition.LiftedUntrust {
+			t.Fatal("only the first record lifts an untrust")
 		}
+		f.want(app.Digest, notary.Trusted)
 	}
-	f.want(app.Digest, notary.Untrusted)
-	f.notarize(app, notary.Retrust(), notary.Reason("false alarm"))
-	f.want(app.Digest, notary.Trusted)
 	if record, err := notary.Authenticate(t.Context(), f.ledger, app.Digest); err != nil || record.Metadata["status.reason"] != "false alarm" {
 		t.Fatal(record, err)
 	}
@@ -250,8 +289,10 @@ func TestAliasesOutliveTheirRecord(t *testing.T) {
 		f.want(wheel.Digest, want)
 	}
 
-	f.run("put", "notary/digest/"+wheel.Digest.String(), "overwritten")
-	f.notarize(wheel)
+	f.put("notary/digest/"+wheel.Digest.String(), "overwritten")
+	f.put("notary/digest/"+wheel.Digest.String(), `{"refers_to":[],"known_as":[]}`)
+	_, err := notary.Notarize(t.Context(), f.ledger, wheel)
+	wantError(t, err, notary.ErrRetrustRequired, "alias entry")
 	f.want(wheel.Digest, notary.Invalid)
 	f.notarize(wheel, notary.Retrust())
 	f.want(wheel.Digest, notary.Trusted)
@@ -260,7 +301,6 @@ func TestAliasesOutliveTheirRecord(t *testing.T) {
 func TestAConcurrentUntrustIsNotOverwritten(t *testing.T) {
 	f := newFixture(t)
 	app := artifact("app", nil)
-	f.run("notary", "settings", "--retrust", "explicit")
 	untrust := sync.OnceFunc(func() { f.run("untrust", "hash:"+app.Digest.String()) })
 	racing := connect(t, f.ledger.Name(), quorate.WithDialOptions(grpc.WithUnaryInterceptor(
 		func(ctx context.Context, method string, request, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
@@ -294,11 +334,31 @@ func TestRequirements(t *testing.T) {
 	if f.verdict(app.Digest, notary.SignedBy("other", signed.SignedBy), notary.WrittenBy(signed.Author)) != notary.Trusted {
 		t.Fatal("the requirements are met")
 	}
-	f.notarize(app)
+	// A later approval does not replace it, but an untrust ends it.
+	app.Signer = signed.Author
+	later := f.notarize(app)
+	f.run("authenticate", "hash:"+app.Digest.String(), "--signer", signed.Author, "--author", later.Author)
+	if f.verdict(app.Digest, notary.SignedBy(signed.SignedBy), notary.WrittenBy(later.Author)) != notary.Trusted {
+		t.Fatal("each requirement is met by one approval")
+	}
+	f.run("untrust", "hash:"+app.Digest.String())
+	f.notarize(app, notary.Retrust())
 	for i, unmet := range []notary.Requirement{notary.SignedBy(signed.SignedBy), notary.SignedBy(""), notary.WrittenBy(signed.Author), notary.WrittenBy()} {
 		if verdict := f.verdict(app.Digest, unmet); verdict != notary.OtherAuthor {
 			t.Errorf("requirement %d: %s", i, verdict)
 		}
+	}
+}
+
+func TestAnUntrustOfAnAliasEndsTheApprovals(t *testing.T) {
+	f := newFixture(t)
+	app := artifact("app", map[string]string{"purl": "pkg:npm/app@1"})
+	author := f.notarize(app).Author
+	f.run("untrust", "pkg:npm/app@1")
+	f.run("notarize", "pkg:npm/app@1", "--retrust")
+	f.want(app.Digest, notary.Trusted)
+	if verdict := f.verdict(app.Digest, notary.WrittenBy(author)); verdict != notary.OtherAuthor {
+		t.Fatal(verdict)
 	}
 }
 

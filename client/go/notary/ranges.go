@@ -29,6 +29,7 @@ type statedRange struct {
 	versionRange
 	advisory string
 	status   Verdict
+	reason   string
 	// modified is nil unless the range came from a feed.
 	modified *uint64
 	index    uint64
@@ -67,7 +68,7 @@ func (s *search) checkRanges(ctx context.Context) error {
 			return err
 		}
 		if isDamaged {
-			s.withdraw(identity, Invalid)
+			s.withdraw(identity, VerdictError{Verdict: Invalid, Reason: "the version ranges under " + identity.rangeKey() + " cannot be read"})
 		}
 		for _, stated := range ranges {
 			exception := fmt.Sprintf("_privileged/notary/exception/%s/%s", s.digest, advisoryHash(stated.advisory))
@@ -77,7 +78,7 @@ func (s *search) checkRanges(ctx context.Context) error {
 				}
 			}
 			if stated.isAll() && !s.view.current[exception].Exists() {
-				s.withdraw(identity, stated.status)
+				s.withdraw(identity, VerdictError{Verdict: stated.status, Advisory: stated.advisory, Reason: stated.reason})
 			} else if stated.status.severity() > worst.severity() {
 				worst = stated.status
 				undecided = fmt.Errorf("%w whether the advisory %q applies to %q, because it evaluates neither version ranges nor "+
@@ -85,7 +86,7 @@ func (s *search) checkRanges(ctx context.Context) error {
 			}
 		}
 	}
-	if known, _ := s.result(s.own.verdict()); worst.severity() > known.severity() {
+	if worst.severity() > s.result().Verdict.severity() {
 		return undecided
 	}
 	return nil
@@ -133,7 +134,7 @@ func parseRanges(write quorate.Version) (all []statedRange, ok bool) {
 	}
 	for _, element := range elements {
 		stated := statedRange{index: write.Index}
-		fields := map[string]any{"advisory": &stated.advisory, "status": &stated.status, "modified": &stated.modified, "reason": new(string)}
+		fields := map[string]any{"advisory": &stated.advisory, "status": &stated.status, "modified": &stated.modified, "reason": &stated.reason}
 		if stated.versionRange, ok = parseRange(element); !ok || !decodeFields(element, fields, "advisory", "status") ||
 			(stated.status != Untrusted && stated.status != Unsupported) {
 			return nil, false

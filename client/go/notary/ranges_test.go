@@ -15,10 +15,10 @@ func (f fixture) recorded(url string) notary.Digest {
 	return a.Digest
 }
 
-func (f fixture) wantUndecided(digest notary.Digest, advisory string) {
+func (f fixture) wantUndecided(digest notary.Digest, words string) {
 	f.Helper()
 	_, err := notary.Authenticate(f.Context(), f.ledger, digest)
-	wantError(f.T, err, notary.ErrCannotDecide, advisory)
+	wantError(f.T, err, notary.ErrCannotDecide, words)
 }
 
 func TestARangeCannotBeDecidedUntilItIsLifted(t *testing.T) {
@@ -47,7 +47,7 @@ func TestAnImportLiftsOnlyWhatItsRecordNoLongerLists(t *testing.T) {
 	const report = `{"id":"MAL-2026-1","modified":"2026-01-0%dT00:00:00Z","affected":[%s]}`
 	f.run("advisory", "import", f.file("1.json", fmt.Sprintf(report, 1, fmt.Sprintf(affected+","+affected, "kept", "dropped"))))
 	f.want(dropped, notary.Untrusted)
-	f.run("advisory", "import", f.file("2.json", fmt.Sprintf(report, 2, fmt.Sprintf(affected, "kept"))))
+	f.run("advisory", "import", "--retrust", f.file("2.json", fmt.Sprintf(report, 2, fmt.Sprintf(affected, "kept"))))
 	f.want(dropped, notary.Trusted)
 	f.want(kept, notary.Untrusted)
 }

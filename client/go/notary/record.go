@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -19,13 +20,37 @@ type Record struct {
 	Kind string
 	// Size is 0 if it is unknown, as in the records of immudb_wrapper.
 	Size uint64
-	// Signer is only a claim. See [SignedBy] for a signer that is proven.
+	// Signer is only a claim. Use [WrittenBy] or [SignedBy] to require an authenticated one.
 	Signer   string
 	Metadata map[string]any
 	// Index is the log index of the transaction that wrote the record.
 	Index uint64
 
 	status Verdict
+	// value is the record as it is stored.
+	value []byte
+	// inherited has the names of the metadata that was copied from the previous record, and remains the claim of its writer.
+	inherited    stringList
+	otherDigests []string
+	// isUnreadPackage reports that the writer hashed an archive, but could not read which package it is.
+	isUnreadPackage bool
+}
+
+// stringList rejects null as an element, as the other clients do.
+type stringList []string
+
+func (l *stringList) UnmarshalJSON(value []byte) error {
+	var texts []*string
+	if err := json.Unmarshal(value, &texts); err != nil {
+		return err
+	}
+	for _, text := range texts {
+		if text == nil {
+			return errors.New("null is not a string")
+		}
+		*l = append(*l, *text)
+	}
+	return nil
 }
 
 // decodeFields decodes the named fields of a JSON object, and reports whether that succeeded and the required ones are present.
@@ -122,23 +147,49 @@ func withoutNonFinite(value []byte) []byte {
 	})
 }
 
+// otherDigest matches a SHA-1, a SHA-384 or a SHA-512.
+var otherDigest = regexp.MustCompile(`^(?:[0-9a-f]{40}|[0-9a-f]{96}|[0-9a-f]{128})$`)
+
+const maxOtherDigests = 3
+
 // parseRecord returns nil unless the value is a record of this digest.
 func parseRecord(digest Digest, value []byte) *Record {
 	// The records of immudb_wrapper have no status: being recorded means being trusted.
-	r := &Record{status: Trusted}
+	r := &Record{status: Trusted, value: value}
 	var hash string
 	var size json.RawMessage
+	var digests stringList
 	fields := map[string]any{
 		"Name": &r.Name, "Kind": &r.Kind, "Size": &size, "Hash": &hash, "Signer": &r.Signer, "Metadata": &r.Metadata, "Status": &r.status,
+		"Digests": &digests, "Inherited": &r.inherited,
 	}
-	if !decodeFields(withoutPythonisms(value), fields, "Name", "Kind", "Size", "Hash") || hash != digest.String() ||
+	value = withoutPythonisms(value)
+	if !decodeFields(value, fields, "Name", "Kind", "Size", "Hash") || hash != digest.String() ||
 		(size[0] != '"' && json.Unmarshal(size, &r.Size) != nil) || !slices.Contains([]Verdict{Trusted, Untrusted, Unsupported}, r.status) {
 		return nil
+	}
+	r.otherDigests = slices.DeleteFunc(digests[:min(len(digests), maxOtherDigests)], func(hex string) bool { return !otherDigest.MatchString(hex) })
+	// The other clients ignore this field, so a malformed one does not make the record invalid.
+	if len(r.otherDigests) > 0 && !decodeFields(value, map[string]any{"UnreadPackage": &r.isUnreadPackage}) {
+		r.isUnreadPackage = true
 	}
 	return r
 }
 
+// withoutInherited returns what the writer of the record states itself.
+func (r *Record) withoutInherited() *Record {
+	own := *r
+	own.Metadata, own.inherited = maps.Clone(r.Metadata), nil
+	for _, name := range r.inherited {
+		delete(own.Metadata, name)
+	}
+	return &own
+}
+
 func (r *Record) text(name string) string {
+	if r == nil {
+		return ""
+	}
 	text, _ := r.Metadata[name].(string)
 	return text
 }

@@ -70,6 +70,17 @@ func (r *retractions) covers(transaction uint64) bool {
 // coversFact reports whether a fact that arose at this log index was retracted afterwards.
 func (r *retractions) coversFact(f fact, since uint64) bool { return since < r.facts[f] }
 
+// dropsAliasSince reports whether any stored alias of an artifact was retracted after this log index.
+func (r *retractions) dropsAliasSince(digest Digest, since uint64) bool {
+	keys := []string{digest.String(), digestIdentity(digest).aliasKey()}
+	for f, index := range r.facts {
+		if f.kind == "alias" && since < index && slices.Contains(keys, f.key) {
+			return true
+		}
+	}
+	return false
+}
+
 // remaining returns the writes of a history that are not retracted.
 func (r *retractions) remaining(history []quorate.Version) []quorate.Version {
 	return slices.DeleteFunc(slices.Clone(history), func(write quorate.Version) bool { return r.covers(write.Index) })

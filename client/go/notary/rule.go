@@ -15,9 +15,10 @@ type search struct {
 	own *recordState
 	// identities has those of the artifact itself, without other spellings and the other images of its index.
 	identities []identity
-	// withdrawal is the most severe verdict under another identity, or Trusted if there is none.
-	withdrawal  Verdict
-	withdrawnAs identity
+	// withdrawal has the most severe verdict under another identity, or Trusted if there is none.
+	withdrawal VerdictError
+	// untrustedAt is the log index of the last untrust under another identity, even if it was lifted since.
+	untrustedAt uint64
 
 	missing []string
 	// damaged has the keys of the alias entries that are unreadable.
@@ -27,7 +28,7 @@ type search struct {
 }
 
 func (v *view) newSearch(digest Digest) *search {
-	return &search{view: v, digest: digest, withdrawal: Trusted}
+	return &search{view: v, digest: digest, withdrawal: VerdictError{Verdict: Trusted}}
 }
 
 func (v *view) search(digest Digest) *search {
@@ -37,7 +38,7 @@ func (v *view) search(digest Digest) *search {
 	for _, linked := range s.own.record.wrapperKey() {
 		state := s.readRecord(linked.key)
 		if s.own.verdict() == Trusted && state.status != Unknown && state.verdict() == Unknown {
-			s.withdraw(linked, Unknown)
+			s.withdraw(linked, VerdictError{Verdict: Unknown})
 		}
 	}
 	own := digestIdentity(digest)
@@ -58,12 +59,16 @@ func (v *view) search(digest Digest) *search {
 	return s
 }
 
-// result returns the verdict over all identities, given the one for the artifact's own record, and the identity that decided it.
-func (s *search) result(own Verdict) (Verdict, string) {
-	if s.withdrawal.severity() > own.severity() {
-		return s.withdrawal, s.withdrawnAs.String()
+// result returns the verdict over all identities, which may be Trusted, and why.
+func (s *search) result() *VerdictError {
+	result := VerdictError{Verdict: s.own.verdict()}
+	if s.withdrawal.Verdict.severity() > result.Verdict.severity() {
+		result = s.withdrawal
+	} else if result.Verdict.isWithdrawn() {
+		result.Reason = s.own.reason()
 	}
-	return own, ""
+	result.Digest = s.digest
+	return &result
 }
 
 // check looks at the record of an identity, and at those of its other spellings.
@@ -87,14 +92,17 @@ func (s *search) checkRecord(checked identity) {
 	if checked.kind == commitKind || checked.key == s.digest {
 		return
 	}
-	if status := s.readRecord(checked.key).status; status.isWithdrawn() {
-		s.withdraw(checked, status)
+	state := s.readRecord(checked.key)
+	s.untrustedAt = max(s.untrustedAt, state.untrustedAt)
+	if state.status.isWithdrawn() {
+		s.withdraw(checked, VerdictError{Verdict: state.status, Reason: state.reason()})
 	}
 }
 
-func (s *search) withdraw(as identity, verdict Verdict) {
-	if verdict.severity() > s.withdrawal.severity() {
-		s.withdrawal, s.withdrawnAs = verdict, as
+func (s *search) withdraw(as identity, withdrawal VerdictError) {
+	if withdrawal.Verdict.severity() > s.withdrawal.Verdict.severity() {
+		s.withdrawal = withdrawal
+		s.withdrawal.WithdrawnAs = as.String()
 	}
 }
 
@@ -118,7 +126,7 @@ func (s *search) readAliases(of identity) aliases {
 	s.ambiguity = cmp.Or(s.ambiguity, state.ambiguity)
 	// The entry may have pointed to an untrust.
 	if state.isDamaged {
-		s.withdraw(of, Invalid)
+		s.withdraw(of, VerdictError{Verdict: Invalid, Reason: "the alias entry " + key + " was erased or overwritten"})
 		s.damaged = append(s.damaged, key)
 	}
 	return state.aliases

@@ -11,61 +11,99 @@ import (
 type recordState struct {
 	// status was decided last, and is Unknown if no write counts. Removing a record does not change it.
 	status Verdict
-	// record and value are those of the write that set the status. The record is nil if that is unreadable or erased.
+	// record is that of the write that set the status. It is nil if that is unreadable or erased.
 	record    *Record
-	value     []byte
 	isRemoved bool
-	// links and sboms have what any record has stated, unless it was retracted.
-	links []identity
-	sboms []sbom
+	// needsLift reports that the last record is a withdrawal. A value that is not a record is no decision, and does not change this.
+	needsLift bool
+	// approvals has the trusted records since the last untrust or deletion, without what they inherited.
+	approvals []*Record
+	// untrustedAt is the log index of the last untrust.
+	untrustedAt uint64
+	// links, sboms and otherDigests have what any record has stated, unless it was retracted.
+	links        []identity
+	sboms        []sbom
+	otherDigests []string
+	// namedSBOMs also has those that are retracted.
+	namedSBOMs map[sbom]bool
 
 	hasUnreadableRetraction bool
 	ambiguity               error
 }
 
+// newRecordState takes a history from [view.readResolved].
 func newRecordState(digest Digest, history []quorate.Version, current quorate.Entry, retracted *retractions) *recordState {
-	state := &recordState{status: Unknown, hasUnreadableRetraction: retracted.hasUnreadable}
-	for _, write := range retracted.remaining(history) {
-		switch write.State {
-		case quorate.Deleted:
-			state.isRemoved = true
-		case quorate.Erased:
+	state := &recordState{status: Unknown, namedSBOMs: map[sbom]bool{}, hasUnreadableRetraction: retracted.hasUnreadable}
+	for _, write := range history {
+		record := parseRecord(digest, write.Value)
+		switch {
+		case retracted.covers(write.Index):
+			for _, file := range record.sboms() {
+				state.namedSBOMs[file] = true
+			}
+		case write.State == quorate.Deleted:
+			state.isRemoved, state.approvals = true, nil
+		case write.State == quorate.Erased:
 			// Nothing shows whether an erased record was an untrust.
-			state.status, state.record, state.value, state.isRemoved = Untrusted, nil, nil, true
+			state.decide(write, Untrusted, nil, true)
 		default:
 			status := Invalid
-			record := parseRecord(digest, write.Value)
 			if record != nil {
 				status, record.Index = record.status, write.Index
-				state.addFacts(digest, record, retracted)
+				state.addFacts(digest, record.withoutInherited(), retracted)
 			} else if isAmbiguous(write.Value) {
 				state.ambiguity = ambiguous(write)
 			}
-			if write.IsAmendment && state.status.isWithdrawn() && status.severity() < state.status.severity() {
-				continue
+			if state.isSetBy(write, status) {
+				// Only the current value is proven not to have expired.
+				state.decide(write, status, record, !write.ExpiresAt.IsZero() && !(write.Revision == current.Revision && current.Exists()))
 			}
-			state.status, state.record, state.value = status, record, write.Value
-			// Only the current value is proven not to have expired.
-			state.isRemoved = !write.ExpiresAt.IsZero() && !(write.Revision == current.Revision && current.Exists())
 		}
 	}
 	state.links = distinct(state.links)
 	return state
 }
 
+// isSetBy reports whether a put sets the status. Any writer can withdraw an artifact, because that only refuses.
+func (r *recordState) isSetBy(put quorate.Version, status Verdict) bool {
+	switch {
+	case !r.status.isWithdrawn() || status.severity() >= r.status.severity():
+		return status == Untrusted || status == Unsupported || put.Mark >= quorate.Approve
+	case r.needsLift:
+		return replacesWith(put, quorate.Lift)
+	}
+	return replacesWith(put, quorate.Approve)
+}
+
+// replacesWith reports whether a write is a put that replaces the previous value, with at least this authority.
+func replacesWith(write quorate.Version, needed quorate.Authority) bool {
+	return write.Mark >= needed && !write.IsAmendment
+}
+
+func (r *recordState) decide(write quorate.Version, status Verdict, record *Record, isRemoved bool) {
+	r.status, r.record, r.isRemoved = status, record, isRemoved
+	if status != Invalid {
+		r.needsLift = status.isWithdrawn()
+	}
+	if status.isUntrusted() {
+		r.untrustedAt, r.approvals = write.Index, nil
+	} else if status == Trusted && !isRemoved {
+		r.approvals = append(r.approvals, record.withoutInherited())
+	}
+}
+
 func (r *recordState) addFacts(digest Digest, record *Record, retracted *retractions) {
+	r.otherDigests = append(r.otherDigests, record.otherDigests...)
 	for _, alias := range record.identities(digest) {
 		if !retracted.coversFact(aliasFact(digest.String(), alias), record.Index) {
 			r.links = append(r.links, alias)
 		}
 	}
-	// A withdrawal copies the metadata of the record that it replaces. That does not attach a retracted SBOM again.
-	var copied []sbom
-	if record.status.isWithdrawn() {
-		copied = r.record.sboms()
-	}
 	for _, file := range record.sboms() {
-		if !slices.Contains(copied, file) && !retracted.coversFact(documentFact(digest.String(), file.digest), record.Index) {
+		// A withdrawal copies the metadata of the record that it replaces. That does not attach a retracted SBOM again.
+		isCopied := r.namedSBOMs[file] && record.status.isWithdrawn()
+		r.namedSBOMs[file] = true
+		if !isCopied && !retracted.coversFact(documentFact(digest.String(), file.digest), record.Index) {
 			r.sboms = append(r.sboms, file)
 		}
 	}
@@ -82,11 +120,24 @@ func (r *recordState) verdict() Verdict {
 	return r.status
 }
 
+// reason explains a verdict that is a withdrawal.
+func (r *recordState) reason() string {
+	switch {
+	case r.status == Trusted:
+		return "a retraction cannot be read, and may cover its record"
+	case r.status == Invalid:
+		return fmt.Sprintf("the value at index %d is not a record of it", r.untrustedAt)
+	case r.record == nil:
+		return "its record was erased, and may have been an untrust"
+	}
+	return r.record.text(reasonName)
+}
+
 // aliasState is what the history of an alias entry amounts to.
 type aliasState struct {
 	// aliases has everything that its values have listed.
 	aliases
-	// isDamaged reports that a value was erased, or overwritten with something else. Only a deliberate replacement ends that.
+	// isDamaged reports that a value was erased, or overwritten with something else. Only a lift ends that.
 	isDamaged bool
 	ambiguity error
 }
@@ -115,7 +166,7 @@ func newAliasState(key string, history []quorate.Version, retracted *retractions
 				state.ambiguity = ambiguous(write)
 			case !isReadable:
 				state.isDamaged = true
-			case !write.IsAmendment:
+			case replacesWith(write, quorate.Lift):
 				state.isDamaged = false
 			}
 		}

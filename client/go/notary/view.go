@@ -25,19 +25,21 @@ type view struct {
 	retractions *retractions
 	records     map[Digest]*recordState
 	aliases     map[string]*aliasState
+	// unmarked has the authority of the puts without a mark, by transaction.
+	unmarked map[uint64]quorate.Authority
 }
 
 func newView(ledger *quorate.Ledger, opts ...quorate.ReadOption) *view {
 	return &view{
 		ledger: ledger, opts: opts, current: map[string]quorate.Entry{}, histories: map[string][]quorate.Version{},
-		records: map[Digest]*recordState{}, aliases: map[string]*aliasState{},
+		records: map[Digest]*recordState{}, aliases: map[string]*aliasState{}, unmarked: map[uint64]quorate.Authority{},
 	}
 }
 
 // begin makes the first read: the keys that every verdict on this digest needs, and the current state of the other keys.
 func (v *view) begin(ctx context.Context, digest Digest, others ...string) (err error) {
 	keys := []string{digest.String(), digestIdentity(digest).aliasKey()}
-	if err := v.readCurrent(ctx, slices.Concat(keys, others, []string{retractionsKey})); err != nil {
+	if err := v.readCurrent(ctx, slices.Concat(keys, others, []string{retractionsKey, indexedKey, migratedKey})); err != nil {
 		return err
 	}
 	history, err := v.readHistory(ctx, v.current[retractionsKey])
@@ -83,7 +85,7 @@ func (v *view) readCurrent(ctx context.Context, keys []string) error {
 // interpret reads the histories of records and alias entries whose current state has been read.
 func (v *view) interpret(ctx context.Context, keys []string) error {
 	for _, key := range keys {
-		history, err := v.readHistory(ctx, v.current[key])
+		history, err := v.readResolved(ctx, v.current[key])
 		if err != nil {
 			return err
 		}
@@ -95,6 +97,37 @@ func (v *view) interpret(ctx context.Context, keys []string) error {
 		}
 	}
 	return nil
+}
+
+// readResolved returns the history of a record or an alias entry. Where it matters, a put without a mark gets the authority of its
+// transaction as its Mark.
+func (v *view) readResolved(ctx context.Context, current quorate.Entry) ([]quorate.Version, error) {
+	history, err := v.readHistory(ctx, current)
+	if err != nil {
+		return nil, err
+	}
+	isDamage := func(write quorate.Version) bool {
+		_, isReadable := parseAliases(write.Value)
+		return write.State != quorate.Deleted && !isReadable
+	}
+	// An alias counts from any writer. Only the reset of a damaged entry needs authority.
+	if _, isRecord := fromHex(current.Key); !isRecord && !slices.ContainsFunc(history, isDamage) {
+		return history, nil
+	}
+	for i, write := range history {
+		if !write.Exists() || write.Mark != quorate.NoAuthority || v.retractions.covers(write.Index) {
+			continue
+		}
+		authority, isRead := v.unmarked[write.Index]
+		if !isRead {
+			if authority, err = v.ledger.UnmarkedAuthority(ctx, write.Index); err != nil {
+				return nil, err
+			}
+			v.unmarked[write.Index] = authority
+		}
+		history[i].Mark = authority
+	}
+	return history, nil
 }
 
 // readHistories reads those of these keys that the view lacks.

@@ -116,6 +116,9 @@ func (t *Transaction) openMeta() error {
 	return nil
 }
 
+// MetaSalt returns the verified salt of the metadata. It is empty if the metadata was not revealed.
+func (t *Transaction) MetaSalt() []byte { return t.proof.MetaSalt }
+
 // IsComplete reports whether all operations are revealed.
 func (t *Transaction) IsComplete() bool { return len(t.Operations) == int(t.OpCount) }
 

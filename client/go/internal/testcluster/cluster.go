@@ -69,14 +69,29 @@ func FreePort() int {
 // Start creates and starts a cluster.
 func Start(t T, size int, initFlags ...string) *Cluster {
 	t.Helper()
+	return create(t, size, append([]string{"init", "--name=test.example/go"}, initFlags...))
+}
+
+// Restore backs the cluster up, stops it, and starts a new one from the backup.
+func (c *Cluster) Restore() *Cluster {
+	c.t.Helper()
+	backup := filepath.Join(c.t.TempDir(), "backup")
+	c.Run("backup", "create", "--out", backup)
+	c.Stop()
+	return create(c.t, len(c.Nodes), []string{"backup", "restore", backup, "--policy", c.Path("client/_system.policy")})
+}
+
+// create runs a command that writes the files of a cluster, and starts its nodes.
+func create(t T, size int, args []string) *Cluster {
+	t.Helper()
 	c := &Cluster{Dir: filepath.Join(t.TempDir(), "cluster"), Nodes: map[int]*Node{}, t: t}
 	t.Cleanup(c.Stop)
-	args := append([]string{"init", "--name=test.example/go", "--listen=127.0.0.1", "--out", c.Dir}, initFlags...)
+	args = append(args, "--listen=127.0.0.1", "--out", c.Dir)
 	for id := 1; id <= size; id++ {
 		args = append(args, fmt.Sprintf("--node=%d=%s", id, c.newNode(id)))
 	}
 	if output, err := exec.Command(Binary(), args...).CombinedOutput(); err != nil {
-		t.Fatalf("quorate init: %v: %s", err, output)
+		t.Fatalf("quorate %s: %v: %s", args[0], err, output)
 	}
 	c.Restart()
 	return c
