@@ -1,7 +1,6 @@
 //! Finds out whether the cluster was restored, whether that was accepted, and whether this client has seen history that was lost.
 //!
-//! Every node is asked, and one proof decides. The proof bypasses the trust store and the age limits, because
-//! [only a pending restore can change](quorate_core::restore). It needs neither a role on `_system` nor that log's key in the policy.
+//! Every node is asked, and one [proof](quorate_verifier::restore) decides. It bypasses the trust store and the age limits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,14 +9,11 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use prost::Message as _;
 use quorate_core::checkpoint::Checkpoint;
-use quorate_core::epochs::{COSIGNERS_KEY, CosignerSet};
-use quorate_core::name::{ClusterOrigin, LedgerName, Origin};
+use quorate_core::name::{ClusterOrigin, Origin};
 use quorate_core::note::SignedNote;
-use quorate_core::policy::{CertifiedCheckpoint, Policy};
 use quorate_core::restore::{RESTORE_KEY, RestoreRecord};
-use quorate_proto::convert::CheckpointParts;
-use quorate_proto::v1::{self, read_options::Consistency};
-use quorate_verifier::{self as verify, AnswerCheckpoint};
+use quorate_proto::v1;
+use quorate_verifier::{self as verify, restore_request};
 
 use super::system_records::unreadable;
 use crate::client::Client;
@@ -26,10 +22,7 @@ use crate::ledger::Ledger;
 use crate::options::CheckpointOptions;
 use crate::transport::Rpc as _;
 use crate::trust::Prover as _;
-use crate::values::Read;
 
-/// The cosigner set shows that a state is not the inherited one, which the nodes of a restored cluster sign too.
-const KEYS: [&[u8]; 2] = [RESTORE_KEY, COSIGNERS_KEY];
 /// How long the other nodes have to prove an acceptance, once one has proven that the restore was pending.
 const ACCEPTANCE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -95,7 +88,7 @@ impl Client {
         let named = shared.replicas.distinct();
         let nodes = policy.replicas(self.cluster()).count().max(named.len());
         let replicas = shared.replicas.with_unlisted(nodes).await;
-        let ask = async |replica| (replica, request().probe(replica, shared.settings.timeout).await);
+        let ask = async |replica| (replica, restore_request().probe(replica, shared.settings.timeout).await);
         let mut responses: FuturesUnordered<_> = replicas.iter().map(|replica| ask(&**replica)).collect();
         let is_anonymous = shared.replicas.identity().key_id().is_none();
         let mut pending = None;
@@ -109,7 +102,8 @@ impl Client {
             let claims_absence = match response {
                 Ok(response) => {
                     let is_absent = response.answers.first().is_some_and(|answer| answer.item.is_none());
-                    match self.verify_restore(&policy, response) {
+                    let parse = |note: &str| SignedNote::parse(&shared.membership.convictions.strip(note));
+                    match verify::restore(&policy, self.cluster(), response, parse) {
                         Ok(Some(record)) if !record.accepted => pending = Some(record),
                         Ok(record) => return Ok(Survey::Final(record)),
                         Err(problem) => last = format!("{}: {problem}", replica.endpoint()),
@@ -132,59 +126,6 @@ impl Client {
             None if unproven_absences > nodes / 2 => Survey::NotClaimed,
             None => Survey::Undecided(last),
         })
-    }
-
-    fn verify_restore(
-        &self,
-        policy: &Policy,
-        response: v1::GetManyResponse,
-    ) -> Result<Option<RestoreRecord>, Box<dyn std::error::Error>> {
-        let parts = CheckpointParts::try_from(&response.checkpoint.ok_or("the response has no checkpoint")?)?;
-        let note = SignedNote::parse(&self.shared.membership.convictions.strip(&parts.note))?;
-        let certified = Arc::new(certify(policy, self.cluster(), note)?);
-        let checkpoint = AnswerCheckpoint { certified: Arc::clone(&certified), commit: parts.commit };
-        let readings = verify::get_many(&checkpoint, None, &KEYS, response.answers)?;
-        let mut values = readings.into_iter().map(|reading| Read::proven(reading, &certified).value);
-        let record = values.next().flatten().map(|value| RestoreRecord::decode(value.value)).transpose()?;
-        let cosigners =
-            CosignerSet::decode(values.next().flatten().ok_or("the cluster has no members yet")?.value)?;
-        if !cosigners.is_of(self.cluster()) {
-            return Err("the restored cluster has not recorded its members yet".into());
-        }
-        // An earlier release, which writes no record, may have restored this cluster.
-        Ok(record.filter(|record| record.is_of(self.cluster())))
-    }
-}
-
-fn request() -> v1::GetManyRequest {
-    v1::GetManyRequest {
-        ledger: LedgerName::SYSTEM.to_owned(),
-        keys: KEYS.map(Into::into).to_vec(),
-        options: Some(v1::ReadOptions {
-            prove: true,
-            consistency: Some(Consistency::MaxStalenessMs(u64::MAX)),
-            ..v1::ReadOptions::default()
-        }),
-    }
-}
-
-/// Outside witnesses need not follow `_system`, so the nodes alone are enough too: as many as the policy requires, and a majority.
-fn certify(
-    policy: &Policy,
-    cluster: &ClusterOrigin,
-    note: SignedNote,
-) -> Result<CertifiedCheckpoint, Box<dyn std::error::Error>> {
-    let refusal = match policy.certify_system(cluster, note.clone()) {
-        Ok(certified) => return Ok(certified),
-        Err(refusal) => refusal,
-    };
-    let nodes: Vec<_> = policy.replicas(cluster).map(|node| node.key().clone()).collect();
-    match policy.logs().first() {
-        Some(log) if !nodes.is_empty() => {
-            let required = policy.least_of(|witness| nodes.contains(witness.key())).max(nodes.len() / 2 + 1);
-            Ok(Policy::k_of_n(log.key(), &nodes, required)?.certify_system(cluster, note)?)
-        }
-        _ => Err(refusal.into()),
     }
 }
 

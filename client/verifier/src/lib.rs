@@ -20,6 +20,7 @@ mod membership_file;
 mod note_cache;
 mod policies;
 pub mod registry;
+mod restore;
 mod scan;
 mod signers;
 #[cfg(test)]
@@ -36,6 +37,7 @@ pub use history::{HistoryPosition, history};
 pub use membership_file::{Anchor, MembershipFile, MembershipFileError};
 pub use note_cache::NoteCache;
 pub use policies::{ClusterPolicyError, cluster_of, one_policy};
+pub use restore::{restore, restore_request};
 pub use scan::{ScanPosition, scan};
 pub use signers::{ReceiptRefusal, Signers, UnknownSigners};
 pub use values::{
