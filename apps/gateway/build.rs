@@ -10,7 +10,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-env-changed=QUORATE_PAGE");
     println!("cargo:rerun-if-changed={}", built.display());
     let out = PathBuf::from(env::var("OUT_DIR")?);
-    for name in ["index.html", "console.css", "console.js", "quorate.wasm", "quorate.wasm.br"] {
+    for name in
+        ["index.html", "console.css", "console.js", "console.js.br", "quorate.wasm", "quorate.wasm.br"]
+    {
         let file = match fs::read(built.join(name)) {
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
             read => read?,

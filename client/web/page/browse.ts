@@ -44,7 +44,10 @@ export function browse(context: Context): Child {
   const { ledger, params, signal } = context
   const prefix = params.get('prefix') ?? ''
   return [
-    heading('Browse', 'Keys and values are proven. The list of ledgers is what a node reports.'),
+    heading(
+      'Browse',
+      'Keys and values are proven. A value shows one record only, and not the status of its artifact. The list of ledgers is what a node reports.',
+    ),
     later(ledgers(context), ''),
     h(
       'div',

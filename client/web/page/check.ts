@@ -1,8 +1,8 @@
 /** Check an artifact: finds out what was dropped or pasted, and asks about it. */
 
 import { QuorateError, sha256 } from '../src/index.js'
-import { otherDigestsOf } from '../src/judge.js'
 import { parseHash, parseIdentity } from '../src/ledger.js'
+import { digestsOf } from '../src/verifier.js'
 import { address, type Context } from './context.js'
 import { commitDocuments, documents } from './documents.js'
 import { type Child, code, field, fill, form, h, heading, name, p, submit, VERBATIM } from './dom.js'
@@ -17,9 +17,6 @@ const MEMBERSHIP = /^quorate-[0-9a-f]{8}(?: ?\(\d+\))?\.membership$/
 /** One more than a membership file may have, so that the verifier says that it is too long. */
 const MEMBERSHIP_BYTES = (16 << 20) + 1
 const MAX_FILES = 100
-
-const ONLY_SHA256 =
-  'This browser could not compute the file’s SHA-1, SHA-384 and SHA-512, so attestations that name it only by those were not examined. The command line examines them.'
 
 type Checking = Context & { isOneOfMany?: boolean; otherDigests?: string[]; membership?: Uint8Array[] }
 
@@ -196,16 +193,13 @@ async function checkFile(
   receipts: Uint8Array[],
   progress: HTMLProgressElement,
 ): Promise<HTMLElement[]> {
-  const hash = await sha256(file, (done) => {
+  const [hash, ...otherDigests] = await digestsOf(file, (done) => {
     context.signal.throwIfAborted()
     progress.value = done
   })
   // Not the name alone: anybody can give one trusted file the name of another.
   const subject = ['the contents of ', name(file.name)]
-  const checkNow = async () => {
-    const otherDigests = await otherDigestsOf(file)
-    return checkHash({ ...context, otherDigests }, hash, subject, otherDigests.length === 0 && ONLY_SHA256)
-  }
+  const checkNow = () => checkHash({ ...context, otherDigests }, hash, subject)
   if (receipts.length === 0) return [await checkNow()]
   const { membership } = context
   const verified = await Promise.all(receipts.map((receipt) => context.client.verifyReceipt(receipt, hash, { membership })))

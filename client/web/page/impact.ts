@@ -21,6 +21,7 @@ interface Report {
   unreadable: { name: string | null; digest: string; problem: string }[]
   searched: string
   without_sbom: string
+  awaits_acceptance: boolean
 }
 
 interface Affected {
@@ -88,7 +89,8 @@ function affected(context: Context, relay: Relay, subject: string): HTMLElement 
   return later(search(), waiting)
 }
 
-function report({ ledger, signal }: Context, { artifacts, unreadable, searched, without_sbom }: Report, size: number): Child {
+function report({ ledger, signal }: Context, impact: Report, size: number): Child {
+  const { artifacts, unreadable, searched, without_sbom, awaits_acceptance } = impact
   const stopped = artifacts.filter((one) => one.stopped).length
   const unknown = Number(without_sbom)
   const problems = unreadable
@@ -96,16 +98,17 @@ function report({ ledger, signal }: Context, { artifacts, unreadable, searched, 
     .map((one) => h('li', {}, checkLink(ledger.name, one.digest, name(one.name ?? one.digest)), ': ', one.problem))
   return [
     card(
-      stopped > 0 ? 'bad' : unreadable.length > 0 ? 'warn' : 'plain',
+      stopped > 0 ? 'bad' : unreadable.length > 0 || awaits_acceptance ? 'warn' : 'plain',
       artifacts.length > 0 ? `${count(artifacts.length, 'artifact')} affected, ${number(stopped)} stopped` : 'No artifact found',
       p(
         code('quorate console'),
         ` searched ${count(Number(searched), 'SBOM')} in its verified copy of the ledger, at size ${number(size)}.`,
         unknown > 0 && ` Nothing is known about the contents of ${count(unknown, 'artifact')} without an SBOM.`,
       ),
+      awaits_acceptance && p('The cluster was restored. Every artifact is refused until an administrator accepts that.'),
       problems.length > 0 && [
         p(`${count(unreadable.length, 'document')} could not be searched:`),
-        h('ul', { class: 'concerns', 'aria-label': 'Unreadable documents' }, problems),
+        h('ul', { class: 'refusals', 'aria-label': 'Unreadable documents' }, problems),
       ],
       muted(
         'This page did not verify these numbers, the names and paths, or that no artifact is missing. It verifies only what is under “Verified now”.',
@@ -117,7 +120,7 @@ function report({ ledger, signal }: Context, { artifacts, unreadable, searched, 
         columns: ['Artifact', 'Path', 'Verified now'],
         cells: ({ artifact, result }) => [
           checkLink(ledger.name, identityOf(artifact), name(abbreviate(artifact.name ?? artifact.digest))),
-          some(artifact.findings.map(pathOf)),
+          artifact.findings.length > 0 ? some(artifact.findings.map(pathOf)) : 'An unreadable document',
           result,
         ],
         summary: (shown) => `Showing ${number(shown)} of ${count(artifacts.length, 'artifact')}.`,

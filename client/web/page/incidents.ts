@@ -29,7 +29,7 @@ export const subjectForm = ({ ledger }: Context, value: string) =>
 function withdrawals({ ledger, signal }: Context): HTMLElement {
   return listing(ledger.withdrawals(), signal, {
     label: 'Untrusts',
-    columns: ['Artifact', 'Status', 'Reason', 'Transaction'],
+    columns: ['Artifact', 'Recorded as', 'Reason', 'Transaction'],
     cells: ({ identity, name, status, reason, index }) => [
       impactLink(ledger.name, identity, name || identity),
       pill(TONES[status], status),

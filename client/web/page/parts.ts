@@ -16,14 +16,17 @@ import { button, type Child, code, facts, fill, h, muted, name, p, row, saveButt
 
 export type Tone = 'good' | 'bad' | 'warn' | 'plain' | 'unexamined'
 
-/** A status alone is never green: only a check examines the artifact's SBOMs and attestations. */
 export const TONES: Record<Status, Tone> = {
-  trusted: 'unexamined',
+  trusted: 'good',
   untrusted: 'bad',
   invalid: 'bad',
   unsupported: 'warn',
   unknown: 'warn',
+  other_author: 'warn',
 }
+
+/** What one record says is never green: only a check decides whether the artifact is trusted. */
+export const recordTone = (status: Status): Tone => (status === 'trusted' ? 'unexamined' : TONES[status])
 
 export const PAGE_SIZE = 50
 /** How much of a value is shown: in a table, and on its own. */
@@ -172,7 +175,7 @@ function shortened(value: Uint8Array, most: number): string {
 /** @param otherwise Why there is no value. */
 export function valueCell(key: Uint8Array, value: Uint8Array | null, otherwise: string): Child {
   const record = recordOf({ key, value })
-  if (record) return [pill(TONES[record.status], `recorded as ${record.status}`), ' ', name(record.name)]
+  if (record) return [pill(recordTone(record.status), `record says ${record.status}`), ' ', name(record.name)]
   return value?.length ? code(shortened(value, SHOWN.cell)) : pill('plain', value ? 'empty' : otherwise)
 }
 

@@ -14,7 +14,7 @@ export function search({ ledger, params, signal }: Context): Child {
   return [
     heading(
       'Search artifacts',
-      'Each result and its current status are proven. Open a result to check its components. A search cannot prove that no result is missing.',
+      'Each result and its current status are proven. Open a result to see why it is refused. A search cannot prove that no result is missing.',
     ),
     form(
       (values) => go(ledger.name, 'search', values),

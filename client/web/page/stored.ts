@@ -7,7 +7,7 @@
 
 import { fromBase64, toHex, toText } from '../src/bytes.js'
 import { type ArtifactRecord, type Entry, type Ledger, QuorateError, recordOf, type StoredFile, sha256 } from '../src/index.js'
-import { assess } from '../src/record.js'
+import { commitOf } from '../src/record.js'
 import { Verifier } from '../src/verifier.js'
 
 const PART = 512 << 10
@@ -70,12 +70,10 @@ function stored(sha256: unknown, size: unknown): StoredFile | null {
 /** Attestations name a commit by its ID and an image by its manifest, and neither is the key of the record. */
 export function otherDigests(entry: Entry): { kind: string; digest: string }[] {
   const record = recordOf(entry)
-  return Object.entries({ commit: assess(entry).commit, manifest: record?.metadata['image.manifest'] }).flatMap(
-    ([kind, text]) => {
-      const digest = typeof text === 'string' && /^(?:sha256:)?([0-9a-f]{40}|[0-9a-f]{64})$/.exec(text.toLowerCase())?.[1]
-      return digest && digest !== record?.sha256 ? [{ kind, digest }] : []
-    },
-  )
+  return Object.entries({ commit: commitOf(entry), manifest: record?.metadata['image.manifest'] }).flatMap(([kind, text]) => {
+    const digest = typeof text === 'string' && /^(?:sha256:)?([0-9a-f]{40}|[0-9a-f]{64})$/.exec(text.toLowerCase())?.[1]
+    return digest && digest !== record?.sha256 ? [{ kind, digest }] : []
+  })
 }
 
 export function parseSbom({ metadata }: ArtifactRecord): StoredFile | null {

@@ -3,10 +3,7 @@
 import { toText } from '../src/bytes.js'
 import { RANGES } from '../src/incidents.js'
 import { type ArtifactRecord, type Receipt, recordOf, type Verdict } from '../src/index.js'
-import { type Objection, objectionTo } from '../src/objection.js'
-import { assess } from '../src/record.js'
 import { abbreviate, advisoryTable } from './causes.js'
-import { concernList, gateDecision } from './concerns.js'
 import { link } from './context.js'
 import { type Child, code, facts, h, muted, name, p, table } from './dom.js'
 import {
@@ -17,6 +14,7 @@ import {
   keyLink,
   operations,
   proofOf,
+  recordTone,
   signers,
   TONES,
   type Tone,
@@ -24,12 +22,7 @@ import {
   transactionLink,
   valueCell,
 } from './parts.js'
-
-const OBJECTIONS: Record<Objection, [Tone, title: string]> = {
-  'untrusted-component': ['bad', 'Contains an untrusted component'],
-  'unreadable-document': ['bad', 'Has an unreadable SBOM or attestation'],
-  'unsupported-component': ['warn', 'Contains an unsupported component'],
-}
+import { refusalList } from './refusals.js'
 
 const lead = (...children: Child[]) => h('p', { class: 'lead' }, children)
 
@@ -49,6 +42,21 @@ function recordFacts(record: ArtifactRecord | null): [string, Child][] {
 /** The verdict rests on a key that lists version ranges, so later writes of that key change nothing. */
 const isByRange = ({ entry }: Verdict) => toText(entry.key)?.startsWith(RANGES) ?? false
 
+/** The status follows from more than the artifact's own records: from a component, a document, or the state of the cluster. */
+const isIndirect = ({
+  gate: {
+    refusals: [first],
+  },
+}: Verdict) => !!first && !['untrusted', 'unsupported', 'unknown'].includes(first.rule)
+
+function indirectStatement({ status, record, transaction }: Verdict, named: Child, ledger: string): Child {
+  const who = transaction?.author ? name(transaction.author) : 'somebody'
+  const although = record &&
+    transaction &&
+    record.status !== status && [', although ', who, ' wrote a record of it on ', time(transaction.time)]
+  return ['The status of ', named, ' in the ledger ', name(ledger), ` is ${status}`, although]
+}
+
 function rangeStatement({ status, reason, advisory, transaction }: Verdict, named: Child, ledger: string): Child {
   const place = ['the ledger ', name(ledger)]
   if (advisory === null || !transaction) return ['The status of ', named, ' in ', place, ` is ${status} (${reason})`]
@@ -61,7 +69,14 @@ function statement({ status, reason, withdrawnAs, record, entry, transaction }: 
   const place = ['the ledger ', name(ledger)]
   const subject = withdrawnAs ? [named, ', under the identity ', code(withdrawnAs), ','] : named
   if (entry.index === null) return ['Nobody has ever recorded ', subject, ' in ', place]
-  if (!transaction) return ['Every record of ', subject, ' in ', place, ' was retracted']
+  if (!transaction)
+    return [
+      'No record of ',
+      subject,
+      ' in ',
+      place,
+      ' counts, because each was retracted or its author may not approve artifacts',
+    ]
   const isCurrent = transaction.index === entry.index
   // The entry does not show why: it is a write that does not count, or a retraction cannot be read.
   if (record ? record.status !== status : !isCurrent) return ['The status of ', named, ' in ', place, ` is ${status} (${reason})`]
@@ -75,41 +90,36 @@ function statement({ status, reason, withdrawnAs, record, entry, transaction }: 
   return [who, did, ' in ', place, ' on ', time(transaction.time), ', and that still stands']
 }
 
-export function headline(verdict: Verdict): [Tone, title: string] {
-  const objection = objectionTo(verdict)
-  if (objection) return OBJECTIONS[objection]
-  return [verdict.status === 'trusted' ? 'good' : TONES[verdict.status], capital(verdict.status)]
-}
+export const headline = ({ status }: Verdict): [Tone, title: string] => [TONES[status], capital(status)]
 
 export function verdictCard(ledger: string, verdict: Verdict, subject: Child, caveat?: Child): HTMLElement {
-  const { sha256, record, entry, transaction, checkpoint, gate } = verdict
+  const { sha256, record, entry, transaction, checkpoint } = verdict
   const byRange = isByRange(verdict)
   const isIgnored = !byRange && transaction && transaction.index !== entry.index
   const key = toText(entry.key)
   return card(
     ...headline(verdict),
-    concernList(ledger, verdict),
     lead(
-      (byRange ? rangeStatement : statement)(verdict, subject, ledger),
+      (isIndirect(verdict) ? indirectStatement : byRange ? rangeStatement : statement)(verdict, subject, ledger),
       `: proven by the signatures of ${signers(checkpoint)}.`,
     ),
+    refusalList(ledger, verdict),
     isIgnored &&
       muted(
         'The newest write, ',
         transactionLink(ledger, entry.index),
-        ', does not count: it was retracted, or it is an amendment, which lifts nothing.',
+        ', does not count: it was retracted, its author may not approve artifacts, or it is not a deliberate lift.',
       ),
     caveat && muted(caveat),
     advisoryTable(ledger, verdict.causes),
     facts(
-      ['Default gate', gateDecision(gate)],
       ['SHA-256', code(sha256)],
       ...recordFacts(record),
       ['Author', transaction && author(transaction)],
       ['Transaction', transaction && [transactionLink(ledger, transaction.index), ' · ', keyLink(ledger, entry.key, 'History')]],
       ['As of', time(checkpoint.time)],
     ),
-    objectionTo(verdict) && muted('The proof below covers only the artifact’s own record, not its components and documents.'),
+    isIndirect(verdict) && muted('The proof below covers only the artifact’s own record, and not the reason for this status.'),
     byRange && muted('The proof below covers only what was written to the key of the range, not that the range is in force.'),
     proofOf(verdict, sha256.slice(0, 12), record ? `hash:${key}` : `--key ${key}`),
   )
@@ -161,20 +171,23 @@ export function matchCard(receipts: Receipt[], sha256: string, subject: Child): 
   }
   const { ledger, transaction, checkpoint } = receipt
   const record = recordOf(shown)
-  const { status } = assess(shown)
+  // A value that the receipt shows is always assessed, so the key is otherwise absent or deleted.
+  const { status, reason } = receipt.recorded ?? { status: 'unknown', reason: '' }
   return card(
-    TONES[status],
+    recordTone(status),
     `${capital(status)}, by its receipt`,
     lead(
       'On ',
       time(transaction?.time ?? checkpoint.time),
       ', ',
       subject,
-      ` was ${status} in the ledger `,
+      status === 'unknown' ? ' had no record that counts' : ` had a record that is ${status}`,
+      ' in the ledger ',
       name(ledger),
+      reason && ` (${reason})`,
       `: proven by the signatures of ${signers(receipt.anchor ?? checkpoint)}.`,
     ),
-    muted(THEN, ' It says nothing about the artifact’s components.'),
+    muted(THEN, ' It shows the record only, and says nothing about the artifact’s components.'),
     facts(['SHA-256', code(sha256)], ...recordFacts(record), ['Author', transaction && author(transaction)]),
     proofOf(receipt, sha256.slice(0, 12), record ? `hash:${sha256}` : `--key ${sha256}`),
   )

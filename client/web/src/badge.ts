@@ -1,22 +1,18 @@
 /** `<quorate-badge>`: what the ledger says about a SHA-256, verified in the visitor's browser. docs/web.md has its attributes. */
 
 import { Client, QuorateError, type Status, type Verdict } from './index.js'
-import { type Objection, objectionTo } from './objection.js'
 
-export type BadgeState = Status | Objection | 'checking' | 'other-author' | 'unverified' | 'error'
+export type BadgeState = Status | 'checking' | 'unverified' | 'error'
 
 const LOOKS: Record<BadgeState, [words: string, colour: string]> = {
   checking: ['checking…', '#59636e'],
-  trusted: ['✓ verified', '#16703c'],
+  trusted: ['✓ trusted', '#16703c'],
   untrusted: ['✕ untrusted', '#b42318'],
-  invalid: ['✕ invalid record', '#b42318'],
+  invalid: ['✕ invalid', '#b42318'],
   unverified: ['✕ proof failed', '#b42318'],
-  'other-author': ['✕ other author', '#b42318'],
-  'untrusted-component': ['✕ untrusted component', '#b42318'],
-  'unreadable-document': ['✕ unreadable document', '#b42318'],
-  'unsupported-component': ['unsupported component', '#8a5a00'],
+  other_author: ['✕ other author', '#b42318'],
   unsupported: ['unsupported', '#8a5a00'],
-  unknown: ['not recorded', '#8a5a00'],
+  unknown: ['unknown', '#8a5a00'],
   error: ['not checked', '#59636e'],
 }
 
@@ -35,6 +31,14 @@ async function connect(relay: string, policies: string): Promise<Client> {
     return new Uint8Array(await response.arrayBuffer())
   })
   return Client.create({ relay, policy: await Promise.all(files) })
+}
+
+function explain({ gate, transaction, checkpoint }: Verdict): string {
+  const [refusal] = gate.refusals
+  const what = refusal
+    ? `Refused: ${refusal.reason}. Next: ${refusal.next}`
+    : `Recorded as trusted by ${transaction?.author ?? 'an unknown author'} on ${transaction?.time.toLocaleDateString()}`
+  return `${what}. This browser verified ${checkpoint.cosigners.length} signatures of ${checkpoint.origin}.`
 }
 
 export class QuorateBadge extends HTMLElement {
@@ -78,27 +82,15 @@ export class QuorateBadge extends HTMLElement {
     const client = clients.get(name) ?? connect(relay, policy)
     clients.set(name, client)
     client.catch(() => clients.delete(name))
-    return this.judge(await (await client).ledger(this.getAttribute('ledger') ?? undefined).check(hash))
-  }
-
-  private judge(verdict: Verdict): [BadgeState, string] {
-    const { status, transaction, checkpoint, gate } = verdict
     // An attribute that a template left empty allows nobody.
-    const allows = (name: string, value?: string | null) =>
-      !this.hasAttribute(name) ||
-      (!!value &&
-        !!this.getAttribute(name)
-          ?.split(/[\s,]+/)
-          .includes(value))
-    const isAllowed = allows('author', transaction?.author) && allows('signed-by', transaction?.signedBy)
-    const what =
-      transaction && status !== 'unknown'
-        ? `Recorded as ${status} by ${transaction.author ?? 'an unknown author'} on ${transaction.time.toLocaleDateString()}`
-        : 'No record'
-    const why = `${what} in ${checkpoint.origin}; this browser verified ${checkpoint.cosigners.length} signatures.`
-    if (status === 'trusted' && !isAllowed) return ['other-author', why]
-    const objection = objectionTo(verdict)
-    return objection ? [objection, `${why} The default gate refuses it: ${gate.refusals[0]?.reason}.`] : [status, why]
+    const [authors, signedBy] = ['author', 'signed-by'].map((name) =>
+      this.getAttribute(name)
+        ?.split(/[\s,]+/)
+        .filter(Boolean),
+    )
+    const ledger = (await client).ledger(this.getAttribute('ledger') ?? undefined)
+    const verdict = await ledger.check(hash, { authors, signedBy })
+    return [verdict.status, explain(verdict)]
   }
 
   private show(state: BadgeState, why: string): void {

@@ -32,7 +32,8 @@ export class Client {
   /**
    * Verifies a receipt. It proves what was true at its checkpoint, not what is true now. The relay is asked only if the policy
    * does not list its ledger, or if neither the policy nor `membership` names the nodes that signed it.
-   * @param key For a receipt of state: `entries` is what it proves about this key, also that it is absent; or empty.
+   * @param key The SHA-256 of an artifact, for `recorded`. Any key also narrows the `entries` of a receipt of state to what it
+   *   proves about that key, including its absence.
    * @param membership The contents of one or more membership files, which prove without a relay that nodes were replaced.
    */
   async verifyReceipt(

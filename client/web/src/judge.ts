@@ -1,9 +1,8 @@
-/** Runs the reads that a verdict needs. The rule and the default gate policy are in quorate.wasm (`wasm/src/records.rs`). */
+/** Runs the reads that a verdict needs. The evaluation is in quorate.wasm (`wasm/src/decisions.rs`). */
 
-import { toBase64, toHex } from './bytes.js'
-import type { Status } from './record.js'
+import { toBase64 } from './bytes.js'
 import type { Session } from './session.js'
-import type { Cause, Checkpoint, Concern, Entry, GateDecision, Proof, RangePage, StoredFile, Withdrawal } from './types.js'
+import type { Cause, Checkpoint, Entry, GateDecision, Proof, RangePage, Status, StoredFile, Withdrawal } from './types.js'
 import { type Question, Verifier } from './verifier.js'
 
 /** All that counts for one artifact. */
@@ -13,9 +12,14 @@ export interface Examination {
   withdrawnAs: string | null
   advisory: string | null
   /** The key that decided the status, its latest write that counts, and the record if that write is one. */
-  basis: { slot: string; index: number | null; value: Uint8Array | null }
+  basis: {
+    slot: string
+    index: number | null
+    value: Uint8Array | null
+    /** The record confers trust and has no mark, so only its transaction shows that its author could approve. */
+    needsAuthority: boolean
+  }
   causes: Cause[]
-  concerns: Concern[]
   gate: GateDecision
   sboms: StoredFile[]
 }
@@ -46,13 +50,13 @@ export class Lookup {
     return this.session.read<Proof & { entry: Entry }>(this.ledger, { ask: 'lookupGet', keys: [toBase64(key)] }, this.verifier)
   }
 
-  /** The status of each identity. SBOMs and attestations are not read. */
+  /** The status of each identity under the default policy. */
   statuses(identities: string[]): Promise<Status[]> {
-    return this.conclude({ ask: 'statuses', identities })
+    return this.evaluate({ ask: 'statuses', identities })
   }
 
-  examine(identity: string, otherDigests: string[]): Promise<Examination> {
-    return this.conclude({ ask: 'examine', identities: [identity], otherDigests })
+  examine(identity: string, wanted: Pick<Question, 'otherDigests' | 'authors' | 'signedBy'>): Promise<Examination> {
+    return this.evaluate({ ...wanted, ask: 'examine', identities: [identity] })
   }
 
   /** The version ranges under some keys, or of one package. With only an advisory, those that its index leads to. */
@@ -63,6 +67,10 @@ export class Lookup {
   /** Those of the identities whose own record is withdrawn. */
   withdrawals(identities: string[]): Promise<Withdrawal[]> {
     return this.conclude({ ask: 'withdrawals', identities })
+  }
+
+  private async evaluate<T>(question: Question): Promise<T> {
+    return this.conclude({ ...question, isRestoreSettled: await this.session.restore.isSettled() })
   }
 
   private async conclude<T>(question: Question): Promise<T> {
@@ -86,18 +94,4 @@ export class Lookup {
       queue.length = 0
     }
   }
-}
-
-/** WebCrypto needs the whole file in memory. */
-const MAX_REHASHED_SIZE = 256 << 20
-
-/** The other digests by which an attestation can name a file. Empty if the file is too large, or WebCrypto is not available. */
-export async function otherDigestsOf(file: Blob): Promise<string[]> {
-  const subtle = globalThis.crypto?.subtle
-  if (!subtle || file.size > MAX_REHASHED_SIZE) return []
-  const bytes = await file.arrayBuffer()
-  const digests = []
-  for (const algorithm of ['SHA-1', 'SHA-384', 'SHA-512'])
-    digests.push(toHex(new Uint8Array(await subtle.digest(algorithm, bytes))))
-  return digests
 }

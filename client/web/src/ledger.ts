@@ -4,48 +4,57 @@ import { type Bytes, toBase64, toBytes } from './bytes.js'
 import { type Comparison, compare } from './compare.js'
 import { QuorateError } from './error.js'
 import { listRanges, listWithdrawals, type RangeQuery } from './incidents.js'
-import { keyOf, Lookup, otherDigestsOf } from './judge.js'
-import { type ArtifactRecord, recordOf, type Status } from './record.js'
+import { keyOf, Lookup } from './judge.js'
+import { type ArtifactRecord, recordOf } from './record.js'
 import { type Hits, type Query, Search } from './search.js'
 import type { Session } from './session.js'
 import type {
   Cause,
-  Concern,
   Entry,
   GateDecision,
   Page,
   Proof,
   RangePage,
   Revision,
+  Status,
   StoredFile,
   Transaction,
   Withdrawal,
 } from './types.js'
-import { sha256 } from './verifier.js'
+import { digestsOf } from './verifier.js'
 
 /** What a ledger says about an artifact now. */
 export interface Verdict extends Proof {
   sha256: string
+  /** Only `trusted` permits its use. It takes account of components at every depth. */
   status: Status
   /** Explains the status; may be empty. It quotes the ledger. */
   reason: string
-  /** The untrusted components and unreadable documents. They do not change the status. */
-  concerns: Concern[]
   /** Every untrust and advisory that applies to it or to one of its components, including those from which it is exempt. */
   causes: Cause[]
   gate: GateDecision
   /** The attached SBOMs that count, oldest first. */
   sboms: StoredFile[]
-  /** The other identity of the artifact that decided the status. The fields below and the proof are then about that one. */
+  /** The other identity under which the artifact itself is withdrawn. The fields below and the proof are then about that one. */
   withdrawnAs: string | null
-  /** The id of the advisory, if a version range decided the status. `transaction` then stated that range, and `record` is `null`. */
+  /** The id of the advisory that decided the status. If it covers the artifact itself, `transaction` stated that range. */
   advisory: string | null
-  /** The record that counts. */
+  /** The record that counts. Its own `status` is only what it says. */
   record: ArtifactRecord | null
-  /** What the key holds now. That may be a write that does not count: an amendment that lifts nothing, or a retracted one. */
+  /** What the key holds now. That may be a write that does not count, because it is retracted or may not confer trust or lift. */
   entry: Entry
   /** The latest write that counts; `null` if there is none. */
   transaction: Transaction | null
+}
+
+/** What a check requires beyond the default policy, and what else is known about the artifact. */
+export interface CheckOptions {
+  /** One of these principals must have approved it. */
+  authors?: string[]
+  /** One of the signing keys with these ids must have signed an approval. */
+  signedBy?: string[]
+  /** Its SHA-1, SHA-384 or SHA-512 in hex, so that attestations about those count too. They are computed for a file. */
+  otherDigests?: string[]
 }
 
 /** A SHA-256 as tools print it: alone, after `sha256:`, or before a file's name. `null` if the text is anything else. */
@@ -73,28 +82,25 @@ export class Ledger {
     readonly name: string,
   ) {}
 
-  /**
-   * Checks a file, which is hashed here and sent nowhere, a SHA-256 or a package URL. Use the artifact only if `gate.passes`.
-   * @param otherDigests The artifact's SHA-1, SHA-384 or SHA-512 in hex, so that attestations about those count too.
-   */
-  async check(artifact: Blob | string, { otherDigests = [] as string[] } = {}): Promise<Verdict> {
+  /** Checks a file, which is hashed here and sent nowhere, a SHA-256 or a package URL. Use it only if the status is `trusted`. */
+  async check(artifact: Blob | string, { authors, signedBy, otherDigests = [] }: CheckOptions = {}): Promise<Verdict> {
     const lookup = await Lookup.create(this.session, this.name)
-    const identity = typeof artifact === 'string' ? parseIdentity(artifact) : `hash:${await sha256(artifact)}`
+    const [named, ...computed] = typeof artifact === 'string' ? [artifact] : await digestsOf(artifact)
+    const identity = parseIdentity(named)
     if (!identity) throw new QuorateError('input', 'this is not a SHA-256: expected 64 hex digits, or a package URL')
-    const digests = otherDigests.map(parseOtherDigest)
-    if (typeof artifact !== 'string') digests.push(...(await otherDigestsOf(artifact)))
+    const digests = [...otherDigests.map(parseOtherDigest), ...computed]
     const hash = keyOf(identity)
     const own = await lookup.get(hash)
-    const { basis, ...found } = await lookup.examine(identity, digests)
+    const { basis, ...found } = await lookup.examine(identity, { authors, signedBy, otherDigests: digests })
     const { entry, ...current } = basis.slot === hash ? own : await this.get(basis.slot)
-    // The receipt of a value that does not count would show another status, so that of the deciding transaction replaces it.
-    const isCurrent = basis.index === entry.index
+    // If the receipt of the current value would show another status, that of the deciding transaction replaces it.
+    const suffices = basis.index === entry.index && !basis.needsAuthority
     const { transaction, ...past } =
       basis.index === null
         ? { ...current, receipt: null, transaction: null }
-        : await this.transaction(basis.index, { values: !isCurrent })
+        : await this.transaction(basis.index, { values: !suffices })
     const record = recordOf({ key: toBytes(basis.slot), value: basis.value })
-    return { ...(isCurrent ? current : past), ...found, sha256: hash, record, entry, transaction }
+    return { ...(suffices ? current : past), ...found, sha256: hash, record, entry, transaction }
   }
 
   /** What a key holds now, or the proof that it holds nothing. */

@@ -2,9 +2,9 @@
 
 import { QuorateError } from './error.js'
 import { Lookup } from './judge.js'
-import { type ArtifactRecord, assess, recordOf, type Status } from './record.js'
+import { type ArtifactRecord, commitOf, recordOf } from './record.js'
 import type { Session } from './session.js'
-import type { Entry, Transaction } from './types.js'
+import type { Entry, Status, Transaction } from './types.js'
 
 export interface Query {
   /** A part of the name, in any case. */
@@ -20,7 +20,7 @@ export interface Query {
 export interface Hit {
   record: ArtifactRecord
   transaction: Transaction
-  /** The artifact's status now, which a later record may have changed. `check` also examines its components. */
+  /** The artifact's status now, as `check` states it. */
   status: Status
 }
 
@@ -32,6 +32,7 @@ export interface Hits {
   last: boolean
 }
 
+type Found = Omit<Hit, 'status'>
 type Leaf = Pick<Transaction, 'index' | 'time' | 'author'> & { operations: Pick<Entry, 'key' | 'value'>[] }
 
 /** The log can only be read forwards, so it is read in windows. They grow while they hold few records. */
@@ -41,7 +42,7 @@ const HITS_AT_ONCE = 50
 function matches(leaf: Leaf, { name, author, commit, since, until }: Query): ArtifactRecord[] {
   if ((author && leaf.author !== author) || (since && leaf.time < since) || (until && leaf.time >= until)) return []
   return leaf.operations
-    .filter((operation) => !commit || assess(operation).commit?.startsWith(commit.toLowerCase()))
+    .filter((operation) => !commit || commitOf(operation)?.startsWith(commit.toLowerCase()))
     .flatMap((operation) => recordOf(operation) ?? [])
     .filter((record) => /^[0-9a-f]{64}$/.test(record.sha256))
     .filter((record) => record.name.toLowerCase().includes(name?.toLowerCase() ?? ''))
@@ -61,8 +62,13 @@ export class Search {
     for (let window = WINDOW.first; end > start; ) {
       const from = Math.max(start, end - window)
       const { indexes, records } = await this.candidates(from, end)
+      const found: Found[] = []
       for (const index of indexes.reverse()) {
-        for await (const items of this.prove(index)) yield { items, remaining: index - start, last: false }
+        found.push(...(await this.prove(index)))
+        // Hits share a lookup, because each lookup in a ledger that is not indexed scans its records.
+        while (found.length >= HITS_AT_ONCE || (found.length > 0 && index === indexes.at(-1))) {
+          yield { items: await this.evaluate(found.splice(0, HITS_AT_ONCE)), remaining: index - start, last: false }
+        }
       }
       end = from
       window = records < WINDOW.records ? Math.min(window * 2, WINDOW.most) : Math.ceil(window / 2)
@@ -100,19 +106,18 @@ export class Search {
     return found
   }
 
-  private async *prove(index: number): AsyncGenerator<Hit[]> {
+  private async prove(index: number): Promise<Found[]> {
     const { transaction } = await this.session.read<{ transaction: Transaction }>(this.ledger, {
       ask: 'transaction',
       index,
       values: true,
     })
-    const records = matches(transaction, this.query)
-    for (let at = 0; at < records.length; at += HITS_AT_ONCE) {
-      const some = records.slice(at, at + HITS_AT_ONCE)
-      const identities = some.map((record) => `hash:${record.sha256}`)
-      const lookup = await Lookup.create(this.session, this.ledger)
-      const statuses = await lookup.statuses(identities)
-      yield some.map((record, at) => ({ record, transaction, status: statuses[at] as Status }))
-    }
+    return matches(transaction, this.query).map((record) => ({ record, transaction }))
+  }
+
+  private async evaluate(found: Found[]): Promise<Hit[]> {
+    const lookup = await Lookup.create(this.session, this.ledger)
+    const statuses = await lookup.statuses(found.map(({ record }) => `hash:${record.sha256}`))
+    return found.map((hit, at) => ({ ...hit, status: statuses[at] as Status }))
   }
 }

@@ -4,6 +4,7 @@ import { type Bytes, fromBase64, toBase64 } from './bytes.js'
 import { Convictions } from './convictions.js'
 import { caught, isUnmetPolicy, QuorateError } from './error.js'
 import { Relay } from './relay.js'
+import { RestoreState } from './restore.js'
 import type { Checkpoint, Entry, Epoch, MembershipFile, Page, Policy } from './types.js'
 import { type Call, type Question, Verifier } from './verifier.js'
 
@@ -44,6 +45,7 @@ interface Members {
 export class Session {
   readonly given: Policy
   readonly convictions: Convictions
+  readonly restore = new RestoreState(this)
   epochs: Epoch[] = []
   membership: MembershipFile | null = null
   private polledAt = performance.now()

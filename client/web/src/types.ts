@@ -99,26 +99,20 @@ export interface Receipt extends Proof {
   ledger: string
   transaction: Transaction | null
   entries: Entry[]
+  /**
+   * If the receipt was verified for a SHA-256 and shows the value of that key: what that record said. It is `unknown`, with a
+   * reason, unless the author of a trusted record could approve. It says nothing about components or later writes.
+   */
+  recorded: { status: Status; reason: string } | null
   /** If former members signed `checkpoint`: the certified checkpoint that extends it. `checkpoint` then has no cosigners and no time. */
   anchor: Checkpoint | null
 }
 
-/** A reason for which gates refuse an artifact although its status does not show it. Its texts quote the ledger. */
-export interface Concern {
-  /** The name of the untrusted component; `null` if an SBOM or an attestation cannot be read. */
-  component: string | null
-  /** The key of the record that untrusts the component, or of the package that a version range covers. */
-  sha256: string | null
-  /** The id of the advisory, if a version range untrusts the component. */
-  advisory: string | null
-  /** The identity under which the component is untrusted, unless that is its own record. */
-  withdrawnAs: string | null
-  /** The status of the component, or `invalid` for a document. */
-  status: 'untrusted' | 'invalid'
-  description: string
-  /** The reason that the author of the untrust gave. */
-  statedReason: string | null
-}
+/**
+ * The status of an artifact, in the words of `quorate authenticate` (docs/verdicts.md). Only `trusted` permits its use.
+ * `invalid`: a value about it cannot be read. `other_author`: it lacks an approval that the check requires.
+ */
+export type Status = 'trusted' | 'untrusted' | 'unsupported' | 'unknown' | 'invalid' | 'other_author'
 
 /** A record or a version range that withdraws trust from an artifact or from one of its components. Its texts quote the ledger. */
 export interface Cause {
@@ -167,17 +161,34 @@ export interface Withdrawal {
   identity: string
   /** The name in the record; `null` if that was removed, which lifts nothing. */
   name: string | null
+  /** What the record says. `Ledger.check` may find a more severe status. */
   status: Cause['status']
   /** May be empty. */
   reason: string
   index: number | null
 }
 
-/** What a gate with the default policy decides. */
+/** The decision from which the status follows. */
 export interface GateDecision {
+  /** Whether the status is `trusted`. */
   passes: boolean
-  /** The rules that the artifact breaks, the most severe first. `next` says what to do. */
-  refusals: { rule: string; reason: string; next: string }[]
+  /** The most severe comes first. */
+  refusals: Refusal[]
+}
+
+/** One reason to refuse an artifact. Its texts quote the ledger. */
+export interface Refusal {
+  /** The rule that is broken, such as `untrusted`, `components` or `restore` (docs/gates.md). */
+  rule: string
+  reason: string
+  /** What to do about it. */
+  next: string
+  /** The id of the advisory, if one of its version ranges is the cause. */
+  advisory: string | null
+  /** The package URL or `hash:HEX` under which a component is withdrawn, if that is the cause. */
+  component: string | null
+  /** The SBOMs, with their authors, and the components that lead from the artifact to the cause. `reason` ends with it too. */
+  path: string | null
 }
 
 /** A file that the ledger stores in parts. */

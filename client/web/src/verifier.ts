@@ -19,6 +19,9 @@ export interface Question {
   values?: boolean
   identities?: string[]
   otherDigests?: string[]
+  isRestoreSettled?: boolean
+  authors?: string[]
+  signedBy?: string[]
   rangeKeys?: string[]
   advisory?: string
 }
@@ -147,11 +150,18 @@ export class Verifier {
  * The SHA-256 of a file of any size, in hex digits. Browsers' own needs the whole file in memory, and a page from https.
  * @param progress Is told which part is done, from 0 to 1. It may throw to stop.
  */
-export async function sha256(file: Blob, progress?: (done: number) => void): Promise<string> {
+export const sha256 = (file: Blob, progress?: Progress) => feed<string>('hash', file, progress)
+
+/** The SHA-256 of a file, followed by the other digests by which an attestation can name it. */
+export const digestsOf = (file: Blob, progress?: Progress) => feed<[string, ...string[]]>('hashes', file, progress)
+
+type Progress = (done: number) => void
+
+async function feed<T>(ask: string, file: Blob, progress?: Progress): Promise<T> {
   const verifier = await Verifier.create()
   for (let at = 0; at < file.size; at += CHUNK) {
     progress?.(at / file.size)
-    verifier.offline({ ask: 'hash' }, new Uint8Array(await file.slice(at, at + CHUNK).arrayBuffer()))
+    verifier.offline({ ask }, new Uint8Array(await file.slice(at, at + CHUNK).arrayBuffer()))
   }
-  return verifier.offline({ ask: 'hash' })
+  return verifier.offline({ ask })
 }

@@ -189,7 +189,7 @@ test('false and malformed values are marked, are never saved, and count as unrea
     await press(page, 'Save the SBOM')
     await says(page, /Save the SBOM\s+Not saved\s+The stored document/)
     await inspect(page, 'documents-damaged')
-    assert.deepEqual([await text(page, '#results h2'), await text(page, '#lies')], ['Has an unreadable SBOM or attestation', ''])
+    assert.deepEqual([await text(page, '#results h2'), await text(page, '#lies')], ['Invalid', ''])
     assert.deepEqual([downloads, await page.locator('img').count()], [0, 0])
     await choose(page, 'app', 'unrecorded')
     await says(page, /^2 of 2 files/, '#results')

@@ -65,12 +65,12 @@ test('the lists come in pages, and lead to what an untrust or an advisory affect
     await says(page, /62 ranges, and there are no others/)
     await says(page, /ACME-2\s+pkg:npm\/log@<0.5.0\s+lifted/)
     await follow(page, 'pkg:npm/pad@1.0.0')
-    await says(page, /1 artifact affected, 1 stopped.*fixed.*Contains an untrusted component\s+pkg:npm\/pad/s)
+    await says(page, /1 artifact affected, 1 stopped.*fixed.*Untrusted\s+pkg:npm\/pad/s)
     await find(page, 'ACME-1')
     await says(page, /backdoor <img.*2 artifacts affected, 1 stopped.*3 SBOMs.*1 artifact without an SBOM.*did not verify/s)
     await says(
       page,
-      /batch\s+\S+log@1.0.0\s+Trusted.*exempt until.*never called <img.*shop\s+\S+web@3.0.0 → \S+log@1.1.0\s+Contains/s,
+      /batch\s+\S+log@1.0.0\s+Trusted.*exempt until.*never called <img.*shop\s+\S+web@3.0.0 → \S+log@1.1.0\s+Untrusted/s,
     )
     assert.equal(await page.locator('img').count(), 0)
     await find(page, 'pkg:npm/LOG')
@@ -93,7 +93,7 @@ test('a report that the ledger does not support is not confirmed', () =>
 test('a verdict names the advisory, with the proof of its range', () =>
   visit(url, async (page) => {
     await choose(page, 'shop')
-    await says(page, /^Contains an untrusted component.*ACME-1\s+backdoor <img.*>=1.0.0\|<1.2.0\s+untrusted/s, '#results')
+    await says(page, /^Untrusted.*Advisory\s+ACME-1\s+Path.*ACME-1\s+backdoor <img.*>=1.0.0\|<1.2.0\s+untrusted/s, '#results')
     await follow(page, 'Check the component')
     await says(page, /^Untrusted\s+operator recorded the advisory ACME-1 .* marks this package as untrusted/s, '#results')
     assert.doesNotMatch(await text(page), /does not count/)
@@ -111,11 +111,11 @@ test('a verdict names the advisory, with the proof of its range', () =>
 test('an exception ends when it expires, also in an idle ledger', () =>
   visit(url, async (page) => {
     await choose(page, 'batch')
-    await says(page, /^Trusted.*ACME-1.*exempt until.*never called.*Allows it/s, '#results')
+    await says(page, /^Trusted.*ACME-1.*exempt until.*never called/s, '#results')
     sh('quorate advisory exempt ACME-1 batch --for 1s --reason brief')
     const isRefused = async () => {
       await paste(page, hash('batch'))
-      return (await text(page, '#results')).startsWith('Contains an untrusted component')
+      return (await text(page, '#results')).startsWith('Untrusted')
     }
     await until(isRefused, () => 'the exception does not end')
     assert.doesNotMatch(await text(page), /exempt until/)

@@ -15,7 +15,7 @@ stopAfterTests()
 
 /** The liar starts while the artifact is trusted, which is then withdrawn. Gives its address. */
 async function liar(lie: string, keys = [1]): Promise<string> {
-  sh('quorate notarize app')
+  sh('quorate notarize app --retrust')
   const configs = keys.map((node) => `--config c/node-${node}/quorate.toml`).join(' ')
   const { found } = await start(
     `quorate-liar clients --lie ${lie} ${configs} --upstream ${first?.slice(8)} --key ${hash}`,
@@ -44,7 +44,7 @@ const LIES: Record<string, readonly [view: string, truth: RegExp]> = {
   'false-absence': check,
   'false-erased': check,
   'wrong-leaf': ['search', /app\s+untrusted/],
-  'hidden-key': ['browse', /5 keys, and there are no others/],
+  'hidden-key': ['browse', /6 keys, and there are no others/],
   'omitted-revision': [`key?key=${hash}`, /writes, none left out/],
   'swapped-receipt': [`transaction?index=${index}`, /other\s+1/],
 }
@@ -103,7 +103,7 @@ test('a quorum that forges a root contradicts the checkpoint that the browser ha
 
 test('a relay that repeats a true answer from before the trust was withdrawn is caught', () =>
   visit(dev.console, async (page) => {
-    sh('quorate notarize app')
+    sh('quorate notarize app --retrust')
     const [old] = await Promise.all([page.waitForResponse(/\/Get\?/), choose(page, 'app')])
     const body = await old.body()
     await says(page, /^Trusted/, '#results')

@@ -89,21 +89,26 @@ export async function freePort(): Promise<number> {
   return port
 }
 
-/** A closed cluster in `c/` whose nodes serve the page. Commands are those of its operator from now on. */
-export async function startCluster(consoleSettings: string[] = [], ids = [1, 2, 3]) {
+/** A cluster with access control in `out`, whose nodes serve the page. Commands are those of its operator from now on. */
+export async function startCluster(
+  consoleSettings: string[] = [],
+  ids = [1, 2, 3],
+  out = 'c',
+  create = 'init --name ledger.example/prod',
+) {
   const nodes = []
   for (const id of ids) nodes.push({ id, ports: [await freePort(), await freePort(), await freePort()] })
   const named = nodes.map(({ id, ports }) => `--node ${id}=127.0.0.1:${ports.join(':')}`)
-  sh(`quorate init --name ledger.example/prod --out c --listen 127.0.0.1 ${named.join(' ')}`)
+  sh(`quorate ${create} --out ${out} --listen 127.0.0.1 ${named.join(' ')}`)
   Object.assign(env, {
     QUORATE_ENDPOINTS: nodes.map(({ ports }) => `https://127.0.0.1:${ports[0]}`).join(),
-    QUORATE_POLICY: 'c/client/default.policy,c/client/_system.policy',
-    QUORATE_CACERT: 'c/client/authority.crt',
-    QUORATE_CERT: 'c/operator/operator.crt',
-    QUORATE_CERT_KEY: 'c/operator/operator.key',
+    QUORATE_POLICY: `${out}/client/default.policy,${out}/client/_system.policy`,
+    QUORATE_CACERT: `${out}/client/authority.crt`,
+    QUORATE_CERT: `${out}/operator/operator.crt`,
+    QUORATE_CERT_KEY: `${out}/operator/operator.key`,
   })
   const started = nodes.map(async ({ id, ports }) => {
-    const config = path(`c/node-${id}/quorate.toml`)
+    const config = path(`${out}/node-${id}/quorate.toml`)
     appendFileSync(config, `\n[console]\nlisten = "127.0.0.1:0"\n${consoleSettings[id - 1] ?? ''}\n`)
     const { child, found } = await start(`quorate server --until-stdin-closes --config ${config}`, /http:\S+\/console\//)
     await until(

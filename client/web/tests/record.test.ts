@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { toBytes } from '../src/bytes.js'
-import { assess, recordOf } from '../src/record.js'
+import { recordOf } from '../src/record.js'
 import { useWasm } from '../src/verifier.js'
 
 useWasm(readFileSync('dist/quorate.wasm'))
@@ -40,9 +40,9 @@ test('metadata keeps its order and its values', () => {
   assert.equal(JSON.stringify(recordOf(record(`"Size":3,"Metadata":${metadata}`))?.metadata), metadata)
 })
 
-test('duplicate fields and sizes that are not 64-bit integers are invalid', () => {
+test('duplicate fields and sizes that are not 64-bit integers are not records', () => {
   for (const fields of ['"Size":3,"Status":"untrusted","Status":"trusted"', '"Size":3.0', '"Size":1e30']) {
-    assert.equal(assess(record(fields)).status, 'invalid', fields)
+    assert.equal(recordOf(record(fields)), null, fields)
   }
 })
 
@@ -51,8 +51,8 @@ test('the alternative encodings that the command line accepts keep their status'
   assert.equal(recordOf(record('"Size":3,"Status":{"untrusted":null}'))?.status, 'untrusted')
 })
 
-test('an empty value is invalid, and no value is unknown', () => {
-  assert.deepEqual([assess({ key: toBytes(KEY), value: null }).status, assess(stored('')).status], ['unknown', 'invalid'])
+test('an empty value and a missing one are not records', () => {
+  assert.deepEqual([recordOf({ key: toBytes(KEY), value: null }), recordOf(stored(''))], [null, null])
 })
 
 test('a record with a number that only Python writes is readable', () => {

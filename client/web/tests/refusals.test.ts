@@ -22,11 +22,16 @@ const bom = (...names: string[]) => ({
 const file = (name: string) => write(name, name) && name
 const sbom = (...names: string[]) => write(`${names[0]}.cdx.json`, JSON.stringify(bom(...names)))
 
-function attest(name: string, algorithm: string, component: string): string {
+const notarize = (name: string): unknown => sh(`quorate notarize ${file(name)}`)
+/** Such a record does not store the other digests of its file. */
+const putTrusted = (name: string) => put(name, 'trusted')
+
+function attest(name: string, algorithm: string, component: string, record = notarize): string {
   const subject = [{ name, digest: { [algorithm]: hash(name, algorithm) } }]
   const statement = { _type: 'https://in-toto.io/Statement/v1', subject, predicateType: 'https://cyclonedx.org/bom' }
   const document = JSON.stringify({ ...statement, predicate: bom(component) })
-  sh(`quorate notarize ${file(name)}; quorate attest ${write(`${name}.intoto.json`, document)}`)
+  record(name)
+  sh(`quorate attest ${write(`${name}.intoto.json`, document)}`)
   return hash(document)
 }
 
@@ -70,46 +75,45 @@ async function shows(page: Page, name: string, tone: string, words: RegExp): Pro
 
 test('an untrusted component of an earlier SBOM is shown with its reason, and no view is green', () =>
   visit(url, async (page) => {
-    await shows(page, 'clean', 'good', /^Trusted\n.*Default gate\s+Allows it/s)
-    await shows(page, 'attached', 'bad', /^Contains an untrusted component\s+Its component \S*bad.* is untrusted.*backdoor <img/s)
-    await says(page, /recorded the contents of attached as trusted.*Default gate\s+Refuses it by the rule “components”/s)
+    await shows(page, 'clean', 'good', /^Trusted\n/)
+    await shows(page, 'attached', 'bad', /^Untrusted\n.*Its component \S*bad.* is untrusted.*backdoor <img/s)
+    await says(page, /Rule\s+components\s+Path\s+SBOM from ci > \S*bad.*Next\s+Use a build without it/s)
+    assert.doesNotMatch(await text(page, '#results'), /\btrusted/i)
     assert.equal(await page.getByRole('button', { name: 'Save the SBOM' }).count(), 2)
     assert.equal(await page.locator('img').count(), 0)
     await inspect(page, 'component')
     await follow(page, 'Check the component')
     await says(page, /^Untrusted\s+operator recorded/, '#results')
     await choose(page, 'clean', 'attached')
-    await says(page, /^1 of 2 files.*attached\s+Contains an untrusted component\s+clean\s+Trusted/s, '#results')
+    await says(page, /^1 of 2 files.*attached\s+Untrusted\s+clean\s+Trusted/s, '#results')
     for (const view of ['search?name=attached', 'browse', `key?key=${hash('attached')}`]) {
       await go(page, view)
-      await says(page, /attached\s+trusted|trusted attached/)
+      await says(page, /attached\s+untrusted\s+trusted|record says trusted attached/)
       assert.equal(await page.locator('#view .good').count(), 0, view)
     }
   }))
 
 test('an unsupported component is a warning', () =>
-  visit(url, (page) =>
-    shows(page, 'outdated', 'warn', /^Contains an unsupported component\s+Its component \S*old.* is unsupported/),
-  ))
+  visit(url, (page) => shows(page, 'outdated', 'warn', /^Unsupported\n.*Its component \S*old.* is unsupported/s)))
 
 test('an attested SBOM counts under every digest of a file', () =>
   visit(url, async (page) => {
     for (const algorithm of ['sha256', 'sha1', 'sha384', 'sha512']) {
-      attest(`by-${algorithm}`, algorithm, 'bad')
-      await shows(page, `by-${algorithm}`, 'bad', /^Contains an untrusted component/)
+      attest(`by-${algorithm}`, algorithm, 'bad', putTrusted)
+      await shows(page, `by-${algorithm}`, 'bad', /^Untrusted\n.*Its component/s)
     }
     await paste(page, hash('by-sha256'))
-    await says(page, /^Contains an untrusted component/, '#results')
+    await says(page, /^Untrusted\n.*Its component/s, '#results')
     await page.evaluate(() => Object.defineProperty(crypto, 'subtle', { value: undefined }))
     await choose(page, 'by-sha512')
-    await says(page, /^Trusted.*only by those were not examined/s, '#results')
+    await says(page, /^Untrusted\n.*contents of by-sha512/s, '#results')
   }))
 
 test('a deleted attestation is an unreadable document until the command on the card retracts it', () =>
   visit(url, async (page) => {
     const document = attest('lost', 'sha256', 'fine')
     sh(`quorate delete attestation/${hash('lost')}/${document}`)
-    await shows(page, 'lost', 'bad', /^Has an unreadable SBOM or attestation\s+The attestation \w+ was deleted.*quorate retract/s)
+    await shows(page, 'lost', 'bad', /^Invalid\n.*The attestation \w+ was deleted.*quorate retract/s)
     await inspect(page, 'unreadable')
     sh(/quorate retract hash:\w+ --document \w+/.exec(await text(page))?.[0] ?? 'false')
     await shows(page, 'lost', 'good', /^Trusted/)
@@ -127,21 +131,26 @@ test('an amendment does not lift an untrust that has no seal, and the proof is t
     sh(`quorate delete ${hash('amended')}`)
     put('amended', 'trusted', AMENDMENT)
     await shows(page, 'amended', 'bad', /^Untrusted.*its record is deleted, which does not lift an untrust/s)
-    put('amended', 'trusted')
+    const unmarked = put('amended', 'trusted')
+    await shows(page, 'amended', 'bad', new RegExp(`^Untrusted.*newest write, #${unmarked}, does not count`, 's'))
+    sh('quorate notarize amended --retrust')
     await shows(page, 'amended', 'good', /^Trusted/)
   }))
 
 test('retracted writes do not count', () =>
   visit(url, async (page) => {
     const retraction = retract(put('planted', 'trusted'))
-    await shows(page, 'planted', 'warn', /^Unknown\s+Every record of .* was retracted/)
+    await shows(page, 'planted', 'warn', /^Unknown\s+No record of .* counts/)
     assert.doesNotMatch(await text(page), /Save the proof|Recorded as/)
     retract(retraction)
     await shows(page, 'planted', 'good', /^Trusted/)
+    // The record has no mark, so only a receipt of its transaction shows that its author could approve.
+    assert.match(await verifyOffline(page), /: trusted/)
     sh(`quorate retract --transaction ${put('repaired', 'trusted')}`)
-    await shows(page, 'repaired', 'warn', /^Unknown\s+Every record of .* was retracted/)
+    await shows(page, 'repaired', 'warn', /^Unknown\s+No record of .* counts/)
     const untrust = put('lifted', 'untrusted')
-    retract(put('lifted', 'trusted'))
+    sh('quorate notarize lifted --retrust')
+    retract(JSON.parse(sh(`quorate get ${hash('lifted')} -o json`)).index)
     await shows(page, 'lifted', 'bad', new RegExp(`^Untrusted.*Transaction\\s+#${untrust} `, 's'))
     await go(page, 'search?name=lifted')
     await says(page, /lifted\s+untrusted\s+trusted/)
@@ -157,14 +166,26 @@ test('an unreadable retraction makes a trusted artifact invalid', () =>
     }
   }))
 
-test('the package keeps the status, and adds the concerns and the decision of the default gate', async () => {
-  const { status, concerns, gate } = await ledger.check(new Blob(['attached']))
-  assert.deepEqual([status, gate.passes, gate.refusals.map(({ rule }) => rule)], ['trusted', false, ['components']])
-  assert.deepEqual(
-    concerns.map(({ status, statedReason }) => [status, statedReason]),
-    [['untrusted', `backdoor ${MARKUP}`]],
-  )
-  attest('given', 'sha512', 'bad')
+test('the package states the refusal with its component, path and next step', async () => {
+  const { status, reason, record, gate } = await ledger.check(new Blob(['attached']))
+  assert.deepEqual([status, record?.status, gate.passes], ['untrusted', 'trusted', false])
+  assert.deepEqual(gate.refusals, [
+    {
+      rule: 'components',
+      reason,
+      next: `use a build without it; \`quorate explain hash:${hash('attached')}\` shows why`,
+      advisory: null,
+      component: 'pkg:npm/bad@1.0.0',
+      path: 'SBOM from ci > pkg:npm/bad@1.0.0',
+    },
+  ])
+  assert(reason.includes(`backdoor ${MARKUP}`), reason)
+})
+
+test('an attestation under another digest counts if the record or the caller names that digest', async () => {
+  attest('stored', 'sha512', 'bad')
+  assert.equal((await ledger.check(hash('stored'))).status, 'untrusted')
+  attest('given', 'sha512', 'bad', putTrusted)
   const passes = async (otherDigests: string[]) => (await ledger.check(hash('given'), { otherDigests })).gate.passes
   assert.deepEqual([await passes([]), await passes([hash('given', 'sha512').toUpperCase()])], [true, false])
   await assert.rejects(passes(['none']), { kind: 'input' })
@@ -174,9 +195,9 @@ test('an SBOM in several parts, with more components than one request can name, 
   const names = Array.from({ length: 300 }, (_, number) => `part-${number}`)
   write('large.json', JSON.stringify({ comment: 'x'.repeat(600_000), ...bom(...names, 'bad') }))
   sh(`quorate notarize ${file('large')} --sbom large.json`)
-  const { concerns } = await ledger.check(hash('large'))
+  const { gate } = await ledger.check(hash('large'))
   assert.deepEqual(
-    concerns.map(({ status }) => status),
-    ['untrusted'],
+    gate.refusals.map(({ component }) => component),
+    ['pkg:npm/bad@1.0.0'],
   )
 })

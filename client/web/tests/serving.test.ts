@@ -213,7 +213,7 @@ test('recordOf works in a browser before a client is created', () => {
   })
 })
 
-test('the manual’s badge says "verified" only of what is', () => {
+test('the manual’s badge says "trusted" only of what is', () => {
   sh(`cp -r '${process.cwd()}/dist' site/quorate`)
   write('affected', 'affected')
   write('sbom.json', JSON.stringify({ bomFormat: 'CycloneDX', components: [{ name: 'lib', purl: 'pkg:npm/lib@1.0.0' }] }))
@@ -233,16 +233,17 @@ test('the manual’s badge says "verified" only of what is', () => {
         return page.locator('quorate-badge[state]:not([state=checking])').getAttribute('state')
       }
       assert.equal(await state({}), 'trusted')
-      assert.equal(await text(page, '[role=status]'), '✓ verified')
+      assert.equal(await text(page, '[role=status]'), '✓ trusted')
       await inspect(page, 'badge')
-      assert.equal(await state({ sha256: affected }), 'untrusted-component')
+      assert.equal(await state({ sha256: affected }), 'untrusted')
       assert.match(
         (await page.locator('[role=status]').getAttribute('title')) ?? '',
-        /refuses it: its component .*lib.* is untrusted/,
+        /^Refused: its component .*lib.* is untrusted.*path: SBOM from ci > .*Next: /,
       )
       assert.equal(await state({ sha256: hash }), 'trusted')
-      assert.equal(await state({ author: 'alice' }), 'other-author')
-      assert.equal(await state({ author: 'alice ci', 'signed-by': '' }), 'other-author')
+      assert.equal(await state({ author: 'alice' }), 'other_author')
+      assert.equal(await state({ author: 'alice ci' }), 'trusted')
+      assert.equal(await state({ author: 'alice ci', 'signed-by': '' }), 'other_author')
       assert.equal(await state({ sha256: old }), 'untrusted')
       assert.equal(await state({ sha256: '0'.repeat(64) }), 'unknown')
       assert.equal(await state({ sha256: 'none' }), 'error')

@@ -14,6 +14,7 @@ use serde_json::json;
 const HTML: &str = include_str!(concat!(env!("OUT_DIR"), "/index.html"));
 const STYLE: &str = include_str!(concat!(env!("OUT_DIR"), "/console.css"));
 const SCRIPT: &str = include_str!(concat!(env!("OUT_DIR"), "/console.js"));
+const SCRIPT_BROTLI: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/console.js.br"));
 const WASM: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/quorate.wasm"));
 const WASM_BROTLI: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/quorate.wasm.br"));
 
@@ -30,21 +31,20 @@ pub(crate) struct File {
 }
 
 pub(crate) static FILES: [File; 4] = [
-    File::new("", "text/html; charset=utf-8", HTML.as_bytes()),
-    File::new("console.css", "text/css; charset=utf-8", STYLE.as_bytes()),
-    File::new("console.js", "text/javascript; charset=utf-8", SCRIPT.as_bytes()),
-    File {
-        name: "quorate.wasm",
-        media_type: "application/wasm",
-        bytes: WASM,
-        brotli: WASM_BROTLI,
-        gzip: OnceLock::new(),
-    },
+    File::new("", "text/html; charset=utf-8", HTML.as_bytes(), &[]),
+    File::new("console.css", "text/css; charset=utf-8", STYLE.as_bytes(), &[]),
+    File::new("console.js", "text/javascript; charset=utf-8", SCRIPT.as_bytes(), SCRIPT_BROTLI),
+    File::new("quorate.wasm", "application/wasm", WASM, WASM_BROTLI),
 ];
 
 impl File {
-    const fn new(name: &'static str, media_type: &'static str, bytes: &'static [u8]) -> Self {
-        Self { name, media_type, bytes, brotli: &[], gzip: OnceLock::new() }
+    const fn new(
+        name: &'static str,
+        media_type: &'static str,
+        bytes: &'static [u8],
+        brotli: &'static [u8],
+    ) -> Self {
+        Self { name, media_type, bytes, brotli, gzip: OnceLock::new() }
     }
 
     pub(crate) fn gzip(&self) -> Option<&[u8]> {

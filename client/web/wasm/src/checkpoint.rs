@@ -153,7 +153,7 @@ impl<'a> Requirement<'a> {
         node.is_some_and(|node| self.question.convicted.contains(&node.into()))
     }
 
-    fn without_convicted(&self, note: &SignedNote) -> SignedNote {
+    pub(crate) fn without_convicted(&self, note: &SignedNote) -> SignedNote {
         let counts = |line: &NoteSignature| !self.is_convicted(line.name());
         if note.signatures().iter().all(counts) {
             return note.clone();

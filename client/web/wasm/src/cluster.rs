@@ -1,10 +1,11 @@
 //! Questions about the cluster and single replicas. Each function says how much of its result is verified.
 
 use quorate_core::epochs::{EpochChain, membership_file_name};
+use quorate_core::note::SignedNote;
 use quorate_core::policy::PolicyError;
 use quorate_core::position::Micros;
 use quorate_proto::v1;
-use quorate_verifier::{Distrust, MembershipFile, author_from_meta, follow_epoch};
+use quorate_verifier::{Distrust, MembershipFile, author_from_meta, follow_epoch, restore, restore_request};
 use serde_json::Value;
 
 use crate::checkpoint::Requirement;
@@ -49,6 +50,15 @@ pub(crate) fn epochs(exchange: &Exchange) -> Outcome<Value> {
     Ok(
         object! {epochs: epochs, blockKeys: block_keys.collect::<Value>(), evidence: evidence, membership: membership},
     )
+}
+
+/// Whether the cluster was never restored, or its restore is accepted. Either result is verified, but only `true` is final.
+pub(crate) fn is_restore_settled(exchange: &Exchange) -> Outcome<Value> {
+    let required = Requirement::of(exchange)?;
+    let response = exchange.call("GetMany", &restore_request())?;
+    let parse = |note: &str| SignedNote::parse(note).map(|note| required.without_convicted(&note));
+    let record = restore(&required.policy, required.origin.cluster(), response, parse);
+    Ok(record.map_err(Stop::unverified)?.is_none_or(|record| record.accepted).into())
 }
 
 /// A replica's checkpoint at a size, or its newest, with the nodes whose signatures under it are verified. They need not be a

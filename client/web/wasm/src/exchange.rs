@@ -45,6 +45,12 @@ pub(crate) struct Question {
     pub(crate) advisory: Option<String>,
     /// The digests of a file under other algorithms than SHA-256, in hex.
     pub(crate) other_digests: Vec<String>,
+    /// Whether it is proven that no restore awaits acceptance.
+    pub(crate) is_restore_settled: bool,
+    /// The principals, one of which must have approved the artifact.
+    pub(crate) authors: Option<Vec<String>>,
+    /// The ids of the signing keys, one of which must have signed an approval.
+    pub(crate) signed_by: Option<Vec<String>>,
 }
 
 impl Question {

@@ -3,15 +3,17 @@
 
 use std::cell::RefCell;
 
+use quorate_core::answer::KeyRange;
 use quorate_core::hash::Hash;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use crate::exchange::{Exchange, Outcome, Stop};
+use crate::hashing::Hashers;
 use crate::lookup::Lookup;
 use crate::reads::Cursor;
 use crate::shapes::{self, base64, object};
-use crate::{cluster, convictions, incidents, offline, reads, records};
+use crate::{cluster, convictions, decisions, incidents, offline, reads, records};
 
 /// A listing, a lookup and a file that is hashed each have an instance of the module to themselves.
 #[derive(Default)]
@@ -20,7 +22,7 @@ struct Instance {
     output: String,
     cursor: Cursor,
     lookup: Lookup,
-    hasher: Sha256,
+    hashers: Hashers,
 }
 
 thread_local! {
@@ -62,27 +64,26 @@ impl Instance {
         let exchange = &Exchange::new(std::mem::take(&mut self.inputs))?;
         let question = &exchange.question;
         match question.ask.as_str() {
-            "hash" => {
-                exchange.rest().iter().for_each(|chunk| self.hasher.update(chunk));
-                Ok(Hash::new(self.hasher.clone().finalize().into()).to_string().into())
-            }
+            "hash" => Ok(self.hashers.sha256(&exchange.rest())),
+            "hashes" => Ok(self.hashers.all(&exchange.rest())),
             "digest" => Ok(Hash::new(Sha256::digest(exchange.rest().concat()).into()).to_string().into()),
             "policy" => offline::policy(exchange),
             "receipt" => offline::receipt(exchange),
             "origin" => offline::origin(exchange),
             "evidence" => offline::evidence(exchange),
             "ledgerPolicy" => offline::ledger_policy(exchange),
-            "record" => Ok(records::assess(exchange)),
+            "record" => Ok(records::parse(exchange)),
             "key" => records::key(exchange),
-            "statuses" => records::statuses(exchange, &mut self.lookup),
-            "examine" => records::examine(exchange, &mut self.lookup),
+            "statuses" => decisions::statuses(exchange, &mut self.lookup),
+            "examine" => decisions::examine(exchange, &mut self.lookup),
             "ranges" => incidents::ranges(exchange, &mut self.lookup),
             "withdrawals" => incidents::withdrawals(exchange, &mut self.lookup),
             "lookupGet" => self.lookup.get(exchange),
             "lookupRead" => self.lookup.read(exchange),
             "get" => Ok(reads::get(exchange)?.1),
             "scan" => {
-                let page = reads::scan(exchange, &question.key()?, question.limit, &mut self.cursor)?;
+                let range = KeyRange::prefix(&question.key()?);
+                let page = reads::scan(exchange, range, question.limit, &mut self.cursor)?;
                 Ok(page.into_json(shapes::entry))
             }
             "history" => {
@@ -91,6 +92,7 @@ impl Instance {
             }
             "transaction" => reads::transaction(exchange),
             "epochs" => cluster::epochs(exchange),
+            "restore" => cluster::is_restore_settled(exchange),
             "listedEvidence" => convictions::listed(exchange),
             "convictions" => convictions::verify(exchange),
             "signedRoot" => cluster::signed_root(exchange),

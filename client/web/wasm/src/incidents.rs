@@ -1,12 +1,12 @@
-//! Lists untrusts and version ranges as the rule of `quorate-notary` interprets them. The shapes are in `client/web/src/types.ts`.
+//! Lists untrusts and version ranges as the rule of `quorate-verdict` interprets them. The shapes are in `client/web/src/types.ts`.
 
 use quorate_core::position::LogIndex;
-use quorate_notary::rule::{AdvisoryRange, Content, Contents, Facts, Profile, RangeMatch, StatedRange};
-use quorate_notary::{Assessment, Identity, Package, Review};
+use quorate_verdict::rule::{AdvisoryRange, Content, Facts, Profile, RangeMatch, StatedRange};
+use quorate_verdict::{Assessment, Identity, Package, Review};
 use serde_json::Value;
 
 use crate::exchange::{Exchange, Outcome, Stop};
-use crate::lookup::{Lookup, artifact};
+use crate::lookup::{Lookup, artifact, reply};
 use crate::shapes::{millis, object};
 
 /// Returns the ranges of a package, of some keys, or that the index of an advisory leads to; or the pending reads.
@@ -24,7 +24,7 @@ pub(crate) fn ranges(exchange: &Exchange, lookup: &mut Lookup) -> Outcome<Value>
     };
     let ranges = match lookup.conclude(rule) {
         Ok(ranges) => ranges,
-        Err(reads) => return Ok(object! {reads: reads}),
+        Err(pending) => return Ok(reply(Err(pending))),
     };
     let is_wanted = |StatedRange { stated, .. }: &&StatedRange| {
         question.advisory.as_ref().is_none_or(|id| *id == stated.advisory)
@@ -70,7 +70,7 @@ pub(crate) fn withdrawals(exchange: &Exchange, lookup: &mut Lookup) -> Outcome<V
     let artifacts = identities.map(|identity| artifact(identity)).collect::<Outcome<Vec<_>>>()?;
     let reviews = match lookup.conclude(|facts| facts.review(&artifacts)) {
         Ok(reviews) => reviews,
-        Err(reads) => return Ok(object! {reads: reads}),
+        Err(pending) => return Ok(reply(Err(pending))),
     };
     let describe = |review: &Review| {
         let own = review.withdrawn_records().find(|it| it.key == review.artifact.sha256)?;
@@ -85,14 +85,10 @@ pub(crate) fn withdrawals(exchange: &Exchange, lookup: &mut Lookup) -> Outcome<V
     Ok(object! {found: reviews.iter().filter_map(describe).collect::<Value>()})
 }
 
-/// The records and the ranges that apply to an artifact or to one of its components, including those from which it is exempt.
+/// The records and the ranges that apply to an artifact or to a component at any depth, including those from which it is exempt.
 pub(crate) fn causes(profile: &Profile) -> Value {
-    let mut reviews = vec![(None, &profile.review)];
-    for document in &profile.documents {
-        if let Contents::Sbom(sbom) = &document.contents {
-            reviews.extend(sbom.reviews.iter().map(|review| (Some(review.artifact.name.as_str()), review)));
-        }
-    }
+    let components = profile.components().map(|(_, review)| (Some(review.artifact.name.as_str()), review));
+    let reviews = [(None, &profile.review)].into_iter().chain(components);
     let mut causes = Vec::new();
     for (component, review) in reviews {
         causes.extend(review.withdrawn_records().map(|assessment| record_cause(component, assessment)));
@@ -105,7 +101,7 @@ pub(crate) fn causes(profile: &Profile) -> Value {
 }
 
 /// A package is named by its URL, so that a query finds its other spellings. The name in a record counts only if it leads to its key.
-fn identity_of(assessment: &Assessment) -> String {
+pub(crate) fn identity_of(assessment: &Assessment) -> String {
     let named = assessment.recorded_as.as_deref().and_then(Package::parse);
     let package = named.filter(|package| package.key() == assessment.key).map(Identity::Package);
     package

@@ -2,13 +2,15 @@
 //!
 //! Contract: it imports nothing, so it has no network, clock or storage. It is given a question and the answers of a replica so
 //! far, and says which call it needs next, or what is proven, or why nothing is. Proofs are checked by `quorate-verifier`,
-//! records of artifacts are read by `quorate-notary`, and `quorate-gate` decides what a gate would do.
+//! and the status of an artifact comes from `quorate-verdict`.
 
 mod checkpoint;
 mod cluster;
 mod convictions;
+mod decisions;
 mod exchange;
 mod exports;
+mod hashing;
 mod incidents;
 mod lookup;
 mod offline;

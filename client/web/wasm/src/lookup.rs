@@ -1,16 +1,24 @@
-//! Makes the verified reads that the rule of `quorate-notary` asks for, and keeps their results in [`Facts`].
+//! Makes the verified reads that the rule of `quorate-verdict` asks for, and keeps their results in [`Facts`].
 //!
 //! The script runs each pending read until it is complete, and then asks for the verdict again. A read that fails stays pending
 //! and unchanged, so that another replica can continue it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use quorate_core::answer::{IncludedTransaction, KeyRange};
+use quorate_core::authorship::Signer;
 use quorate_core::entry::OpKind;
-use quorate_core::position::Revision;
-use quorate_notary::rule::{Content, Facts, Needs, ParsedFile, Write};
-use quorate_notary::{Artifact, Identity, StoredFile};
-use quorate_verifier::{Entry, HistoryEntry, KeyState};
+use quorate_core::hash::{Hash, sha256};
+use quorate_core::login::LoginMeta;
+use quorate_core::mark::Mark;
+use quorate_core::name::LedgerName;
+use quorate_core::position::{LogIndex, Revision};
+use quorate_keys::registry::ATTESTATION;
+use quorate_verdict::gate::Writer;
+use quorate_verdict::rule::{Content, Facts, Needs, ParsedFile, Profile, RecordScan, Write};
+use quorate_verdict::{Artifact, GatePolicy, Identity, Review, StoredFile, Support};
+use quorate_verifier::{Distrust, Entry, HistoryEntry, KeyState, author_of};
 use serde_json::Value;
 
 use crate::exchange::{Exchange, Outcome, Stop};
@@ -20,6 +28,10 @@ use crate::shapes::object;
 const KEYS_AT_ONCE: usize = 200;
 /// The largest page that a node sends.
 const PAGE: u32 = 1_000;
+/// The index of attestations is listed as a whole if it has fewer keys than this for each digest that would otherwise need a scan.
+const KEYS_PER_SCAN: usize = 16;
+/// Fewer digests than this are scanned one by one, which the script does concurrently.
+const MIN_SUBJECTS_TO_LIST: usize = 8;
 
 /// The reads for one decision.
 #[derive(Default)]
@@ -29,8 +41,26 @@ pub(crate) struct Lookup {
     histories: BTreeMap<String, Vec<Write>>,
     /// The files that were read.
     pub(crate) files: Vec<StoredFile>,
+    /// The keys of the whole index of attestations in ascending order, if it is small enough.
+    index: Option<Vec<Bytes>>,
+    /// The index of attestations is known to have at least this many keys.
+    index_at_least: usize,
+    search: Search,
+    /// The writers of the approvals of the one artifact for which a policy asks.
+    writers: Vec<(LogIndex, Writer)>,
     /// The script refers to a read by its position. Complete reads are `None`.
     reads: Vec<Option<Read>>,
+}
+
+/// The search for withdrawals without alias entries, in a ledger that is not indexed.
+#[derive(Default)]
+enum Search {
+    #[default]
+    NotStarted,
+    Scanning(Vec<RecordScan>),
+    /// The keys whose history can hold a withdrawal.
+    Reading(Vec<Hash>),
+    Ended,
 }
 
 /// A read, with what it has returned so far.
@@ -38,22 +68,83 @@ enum Read {
     Keys(Vec<String>),
     History { current: Entry, cursor: Cursor, newest_first: Vec<HistoryEntry> },
     Attestations { subject: String, cursor: Cursor, keys: Vec<Bytes> },
+    Index { limit: usize, cursor: Cursor, keys: Vec<Bytes> },
+    Records { scan: usize, cursor: Cursor },
     File { file: StoredFile, parts: Vec<Bytes> },
+    Provenance(LogIndex),
+    // If the signing key is wanted, `signed` has the key of the record and the SHA-256 of its value.
+    Writer { index: LogIndex, signed: Option<(String, Hash)> },
 }
+
+/// The positions of the reads that must be made first.
+pub(crate) struct Pending(Vec<usize>);
 
 /// Whether a read is complete, and the checkpoint of its last response.
 type Progress = (bool, Value);
 
 impl Lookup {
-    /// Applies `rule` to the facts, or returns the positions of the reads that must be made first.
-    pub(crate) fn conclude<T>(&mut self, rule: impl Fn(&Facts) -> Result<T, Needs>) -> Result<T, Value> {
-        while self.reads.iter().all(Option::is_none) {
+    /// Applies `rule` to the facts.
+    pub(crate) fn conclude<T>(&mut self, rule: impl Fn(&Facts) -> Result<T, Needs>) -> Result<T, Pending> {
+        loop {
+            self.await_reads()?;
             match rule(&self.facts) {
                 Ok(result) => return Ok(result),
                 Err(needs) => self.plan(needs),
             }
         }
-        Err((0..self.reads.len()).filter(|position| self.reads[*position].is_some()).collect())
+    }
+
+    fn await_reads(&self) -> Result<(), Pending> {
+        let pending: Vec<_> = (0..self.reads.len()).filter(|it| self.reads[*it].is_some()).collect();
+        if pending.is_empty() { Ok(()) } else { Err(Pending(pending)) }
+    }
+
+    /// All facts about each artifact.
+    pub(crate) fn examine(&mut self, artifacts: &[Artifact]) -> Result<Vec<Profile>, Pending> {
+        // This reads the markers of an indexed ledger together with the records.
+        self.conclude(|facts| facts.judge(artifacts))?;
+        while !matches!(self.search, Search::Ended) && !self.conclude(Facts::is_indexed)? {
+            self.continue_search()?;
+        }
+        self.conclude(|facts| facts.examine(artifacts))
+    }
+
+    /// Takes one step towards standing in for missing alias entries. If the ledger is too large, the evaluation refuses.
+    fn continue_search(&mut self) -> Result<(), Pending> {
+        self.search = match &mut self.search {
+            Search::NotStarted => {
+                let scans = RecordScan::all(RecordScan::LIMIT_FOR_VERDICTS);
+                let read = |scan| Some(Read::Records { scan, cursor: Cursor::default() });
+                self.reads.extend((0..scans.len()).map(read));
+                Search::Scanning(scans.into())
+            }
+            Search::Scanning(scans) => {
+                let found: Option<Vec<_>> = scans.drain(..).map(RecordScan::finish).collect();
+                found.map_or(Search::Ended, |found| Search::Reading(found.concat()))
+            }
+            Search::Reading(keys) => {
+                let keys = keys.clone();
+                let withdrawn = self.conclude(|facts| facts.withdrawn(&keys))?;
+                self.facts.index_in_memory(&withdrawn);
+                Search::Ended
+            }
+            Search::Ended => Search::Ended,
+        };
+        Ok(())
+    }
+
+    /// The writers of an artifact's approvals, as far as the policy asks for them.
+    pub(crate) fn support(&mut self, policy: &GatePolicy, review: &Review) -> Result<Support, Pending> {
+        let needs_keys = policy.approvals.iter().any(|rule| !rule.keys.is_empty());
+        let records = review.background.records.iter().filter(|_| !policy.approvals.is_empty());
+        for record in records.filter(|record| self.writers.iter().all(|(index, _)| *index != record.index)) {
+            let signed = needs_keys.then(|| (review.artifact.key(), record.value_sha256));
+            self.reads.push(Some(Read::Writer { index: record.index, signed }));
+        }
+        self.await_reads()?;
+        let mut support = Support::default();
+        support.writers.extend(self.writers.iter().cloned());
+        Ok(support)
     }
 
     /// All writes of a key that was read, oldest first.
@@ -80,25 +171,41 @@ impl Lookup {
         progress.map(|(last, checkpoint)| object! {last: last, checkpoint: checkpoint})
     }
 
-    fn plan(&mut self, Needs { mut keys, subjects, files, .. }: Needs) {
+    fn plan(&mut self, Needs { mut keys, subjects, files, transactions, .. }: Needs) {
         // Until the retractions are known, the rule also asks for the key that `get` has read.
         keys.retain(|key| !self.histories.contains_key(key));
         for keys in Vec::from_iter(keys).chunks(KEYS_AT_ONCE) {
             self.reads.push(Some(Read::Keys(keys.to_vec())));
         }
-        for subject in subjects {
-            self.reads.push(Some(Read::Attestations {
-                subject,
-                cursor: Cursor::default(),
-                keys: Vec::new(),
-            }));
-        }
+        self.plan_attestations(subjects);
+        self.reads.extend(transactions.into_iter().map(|index| Some(Read::Provenance(index))));
         for file in files {
             if file.size == 0 {
                 self.add_file(file, &[]);
             } else {
                 self.reads.push(Some(Read::File { file, parts: Vec::new() }));
             }
+        }
+    }
+
+    /// Every component of an SBOM is a subject, so one listing of the whole index often replaces many scans.
+    fn plan_attestations(&mut self, subjects: BTreeSet<String>) {
+        let limit = subjects.len() * KEYS_PER_SCAN;
+        if let Some(index) = &self.index {
+            for subject in subjects {
+                let prefix = Facts::attestation_prefix(&subject);
+                let rest = &index[index.partition_point(|key| **key < *prefix.as_bytes())..];
+                self.facts.add_attestations(
+                    &subject,
+                    rest.iter().take_while(|key| key.starts_with(prefix.as_bytes())),
+                );
+            }
+        } else if subjects.len() >= MIN_SUBJECTS_TO_LIST && limit > self.index_at_least.saturating_mul(2) {
+            self.reads.push(Some(Read::Index { limit, cursor: Cursor::default(), keys: Vec::new() }));
+        } else {
+            let read =
+                |subject| Some(Read::Attestations { subject, cursor: Cursor::default(), keys: Vec::new() });
+            self.reads.extend(subjects.into_iter().map(read));
         }
     }
 
@@ -128,13 +235,32 @@ impl Lookup {
                 Ok((page.last, page.checkpoint))
             }
             Read::Attestations { subject, cursor, keys } => {
-                let page =
-                    reads::scan(exchange, Facts::attestation_prefix(subject).as_bytes(), PAGE, cursor)?;
+                let range = KeyRange::prefix(Facts::attestation_prefix(subject).as_bytes());
+                let page = reads::scan(exchange, range, PAGE, cursor)?;
                 keys.extend(page.items.into_iter().map(|reading| Entry::from(reading).key));
                 if page.last {
                     self.facts.add_attestations(subject, keys.iter());
                 }
                 Ok((page.last, page.checkpoint))
+            }
+            Read::Index { limit, cursor, keys } => self.list_index(exchange, *limit, cursor, keys),
+            Read::Records { scan, cursor } => self.scan_records(exchange, *scan, cursor),
+            Read::Provenance(index) => {
+                let read = reads::proven_transaction(exchange, *index, false)?;
+                let included = read.proven.transaction(*index)?;
+                let missing = Distrust::Missing { part: "the metadata of the transaction" };
+                self.facts.add_transaction(
+                    *index,
+                    author_of(included),
+                    included.unmarked_authority().ok_or(missing)?,
+                );
+                Ok((true, read.checkpoint))
+            }
+            Read::Writer { index, signed } => {
+                let read = reads::proven_transaction(exchange, *index, signed.is_some())?;
+                let writer = writer(read.proven.transaction(*index)?, &read.ledger, signed.as_ref())?;
+                self.writers.push((*index, writer));
+                Ok((true, read.checkpoint))
             }
             Read::File { file, parts } => {
                 let mut page = reads::get_many(exchange, file.keys().nth(parts.len()).as_slice())?;
@@ -149,6 +275,41 @@ impl Lookup {
                 Ok((last, page.checkpoint))
             }
         }
+    }
+
+    fn list_index(
+        &mut self,
+        exchange: &Exchange,
+        limit: usize,
+        cursor: &mut Cursor,
+        keys: &mut Vec<Bytes>,
+    ) -> Outcome<Progress> {
+        let page_size = u32::try_from(limit).unwrap_or(PAGE).min(PAGE);
+        let page =
+            reads::scan(exchange, KeyRange::prefix(ATTESTATION.prefix().as_bytes()), page_size, cursor)?;
+        keys.extend(page.items.into_iter().map(|reading| Entry::from(reading).key));
+        self.index = page.last.then(|| keys.clone());
+        self.index_at_least = self.index_at_least.max(keys.len());
+        Ok((page.last || keys.len() >= limit, page.checkpoint))
+    }
+
+    fn scan_records(
+        &mut self,
+        exchange: &Exchange,
+        position: usize,
+        cursor: &mut Cursor,
+    ) -> Outcome<Progress> {
+        let Search::Scanning(scans) = &mut self.search else {
+            return Err(Stop::input("no such read is pending"));
+        };
+        let scan = &mut scans[position];
+        let (first, end) = scan.range;
+        let page = reads::scan(exchange, KeyRange::new(first.into(), Some(end.into()))?, PAGE, cursor)?;
+        for entry in page.items.into_iter().map(Entry::from) {
+            let is_only_write = entry.written.is_some_and(|written| written.prev_index.is_none());
+            scan.add(&entry.key, entry.value.as_ref().map(|value| &*value.value), is_only_write);
+        }
+        Ok((page.last || scan.is_abandoned(), page.checkpoint))
     }
 
     /// Most keys were written at most once, so their current state is their whole history.
@@ -184,6 +345,7 @@ fn put(value: &quorate_verifier::Value, is_current: bool) -> Content {
         value: value.value.clone(),
         is_amendment: value.is_amendment(),
         has_lapsed: !is_current && value.expires_at.is_some(),
+        authority: value.mark().map(Mark::authority),
     }
 }
 
@@ -194,6 +356,34 @@ fn past_write(entry: &HistoryEntry, is_current: bool) -> Write {
         None => Content::Delete,
     };
     Write { index: entry.index, revision: entry.revision, time: entry.time, content }
+}
+
+/// Logins only tell several approvers apart, and the package asks for one.
+fn writer(
+    transaction: &IncludedTransaction,
+    ledger: &LedgerName,
+    signed: Option<&(String, Hash)>,
+) -> Outcome<Writer> {
+    let mut signing_key = None;
+    if let Some((key, value_sha256)) = signed {
+        let signer = Signer::of(transaction, ledger).map_err(Stop::unverified)?;
+        // That this transaction wrote the record is otherwise only the word of the nodes.
+        let contents = transaction.operation_on(key.as_bytes()).and_then(|operation| operation.contents());
+        let is_signed = contents.is_some_and(|contents| sha256(&[&contents.value]) == *value_sha256);
+        signing_key =
+            signer.filter(|_| is_signed).map(|signer| (signer.author().to_owned(), signer.key_id()));
+    }
+    // An author does not count if it is unknown whether it has other principals.
+    let author = author_of(transaction).filter(|_| transaction.meta().and_then(LoginMeta::read).is_some());
+    Ok(Writer { author, signing_key, login: None })
+}
+
+/// The step that `Lookup` in `client/web/src/judge.ts` takes next.
+pub(crate) fn reply(conclusion: Result<Value, Pending>) -> Value {
+    match conclusion {
+        Ok(found) => object! {found: found},
+        Err(Pending(reads)) => object! {reads: reads},
+    }
 }
 
 /// The artifact that a question names.

@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use crate::checkpoint::Requirement;
 use crate::exchange::{Exchange, Outcome, Stop};
+use crate::records;
 use crate::shapes::{self, object};
 
 /// The policies of one cluster as one.
@@ -81,11 +82,12 @@ pub(crate) fn receipt(exchange: &Exchange) -> Outcome<Value> {
         }
         ReceiptRefusal::Invalid(error) => error.into(),
     })?;
+    let key = exchange.question.keys()?.pop();
     let (transaction, readings) = match &verified {
         VerifiedReceipt::Transaction(of) => {
             (Some(shapes::transaction(of.transaction(), origin.ledger())?), Vec::new())
         }
-        VerifiedReceipt::State(of) => match exchange.question.keys()?.first() {
+        VerifiedReceipt::State(of) => match &key {
             Some(key) => (None, Vec::from_iter(of.get(key))),
             None => (None, of.readings().to_vec()),
         },
@@ -93,6 +95,7 @@ pub(crate) fn receipt(exchange: &Exchange) -> Outcome<Value> {
     Ok(object! {
         transaction: transaction,
         entries: readings.into_iter().map(shapes::entry).collect::<Value>(),
+        recorded: key.and_then(|key| records::in_receipt(&verified, &key)),
         receipt: receipt.to_string(),
         policy: signers.epoch_of(receipt.note()).map_or(&policy, |(_, later)| later).to_string(),
         anchor: signers.anchor_of(receipt.note()).as_ref().map(shapes::checkpoint),

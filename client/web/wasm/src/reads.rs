@@ -1,7 +1,8 @@
 //! Verified reads. Each result has the checkpoint that it is proven under.
 
 use bytes::Bytes;
-use quorate_core::answer::{Direction, KeyRange, Reading};
+use quorate_core::answer::{Direction, KeyRange, Proven, Reading};
+use quorate_core::name::LedgerName;
 use quorate_core::position::LogIndex;
 use quorate_core::receipt::Receipt;
 use quorate_proto::convert::LeafAt;
@@ -27,6 +28,14 @@ pub(crate) struct Cursor {
 pub(crate) struct Page<T> {
     pub(crate) items: Vec<T>,
     pub(crate) last: bool,
+    pub(crate) checkpoint: Value,
+}
+
+/// A verified response that has one transaction.
+pub(crate) struct Transaction {
+    pub(crate) proven: Proven,
+    pub(crate) ledger: LedgerName,
+    receipt: Receipt,
     pub(crate) checkpoint: Value,
 }
 
@@ -66,12 +75,12 @@ pub(crate) fn get_many(exchange: &Exchange, keys: &[String]) -> Outcome<Page<Rea
 
 pub(crate) fn scan(
     exchange: &Exchange,
-    prefix: &[u8],
+    range: KeyRange,
     limit: u32,
     cursor: &mut Cursor,
 ) -> Outcome<Page<Reading>> {
     let question = &exchange.question;
-    let (required, range) = (Requirement::of(exchange)?, KeyRange::prefix(prefix));
+    let required = Requirement::of(exchange)?;
     let request = v1::ScanRequest {
         ledger: question.ledger.clone(),
         keys: Some(v1::scan_request::Keys::Range(range.clone().into())),
@@ -125,21 +134,33 @@ pub(crate) fn history(
 
 pub(crate) fn transaction(exchange: &Exchange) -> Outcome<Value> {
     let question = &exchange.question;
-    let (required, index) = (Requirement::of(exchange)?, LogIndex::new(question.index));
+    let index = LogIndex::new(question.index);
+    let read = proven_transaction(exchange, index, question.values)?;
+    Ok(object! {
+        transaction: shapes::transaction(read.proven.transaction(index)?, &read.ledger)?,
+        receipt: read.receipt.to_string(),
+        checkpoint: read.checkpoint
+    })
+}
+
+/// Reads a transaction with all of its operations and its metadata. A response that lacks any of them fails verification.
+pub(crate) fn proven_transaction(exchange: &Exchange, index: LogIndex, values: bool) -> Outcome<Transaction> {
+    let required = Requirement::of(exchange)?;
     let request = v1::GetTransactionRequest {
-        ledger: question.ledger.clone(),
+        ledger: exchange.question.ledger.clone(),
         which: Some(v1::get_transaction_request::Which::Index(index.get())),
         options: required.options(),
-        contents: question.values,
+        contents: values,
     };
     let response: v1::GetTransactionResponse = exchange.call("GetTransaction", &request)?;
     let (accepted, _) = required.accept(response.checkpoint)?;
     let shown = response.transaction.ok_or(Distrust::Missing { part: "the transaction" })?;
     let (proven, proof) = verify::get_transaction(&accepted, &index.into(), None, shown)?;
-    Ok(object! {
-        transaction: shapes::transaction(proven.transaction(index)?, required.origin.ledger())?,
-        receipt: Receipt::of_transaction(accepted.certified.note().clone(), &proof).to_string(),
-        checkpoint: shapes::checkpoint(&accepted.certified)
+    Ok(Transaction {
+        proven,
+        ledger: required.origin.ledger().clone(),
+        receipt: Receipt::of_transaction(accepted.certified.note().clone(), &proof),
+        checkpoint: shapes::checkpoint(&accepted.certified),
     })
 }
 
