@@ -27,7 +27,7 @@ fn rows(shell: &Shell, query: &str) -> Value {
 #[test]
 fn the_commands_of_the_page_work() {
     let cluster = Cluster::start(1);
-    let shell = Shell::of(&cluster).with("SBOMS", house::root().join("apps/notary/tests/sboms"));
+    let shell = Shell::of(&cluster).with("SBOMS", house::root().join("apps/verdict/tests/sboms"));
     run(&shell, 0, r#"echo app > app.tar.gz && cp "$SBOMS"/app.cdx.json ."#);
     let page = fs::read_to_string(house::root().join("docs/sql.md")).unwrap().replace("\\\n", "");
     let blocks = code_lines(&page).into_iter().filter(|(kind, _)| *kind == "sh");
@@ -89,6 +89,12 @@ async fn a_copy_follows_only_its_own_ledger_even_into_a_restored_cluster() {
     let ran = run(&shell, 10, "quorate sql -l other --database ~/copy.db 'SELECT 1'");
     assert!(ran.stderr.contains("is not a prefix"), "{}", ran.stderr);
 
+    let sbom = house::root().join("apps/verdict/tests/sboms/app.cdx.json");
+    run(
+        &shell.clone().with("SBOM", sbom),
+        0,
+        r#"echo app > app && quorate notarize app --sbom "$SBOM" -l other"#,
+    );
     run(&shell, 0, "quorate backup create --to ~/backup");
     run(&shell, 0, "cd && quorate sql --database copy.db 'SELECT 1' && cp copy.db ahead.db");
     let first_lost = ledger.commit(Transaction::new().erase("k", Revision::FIRST)).await.unwrap().index;
@@ -107,6 +113,13 @@ async fn a_copy_follows_only_its_own_ledger_even_into_a_restored_cluster() {
     assert_eq!(rows(&Shell::of(&restored), "SELECT count(value) AS n FROM history"), json!([{ "n": 5 }]));
 
     let after = Shell::of(&restored).with("OLD", cluster.path());
+    // Nothing is trusted until the restore is accepted.
+    let used = run(&after, 0, "quorate where-used six -l other --database other.db -o json");
+    assert!(used.stderr.contains("quorate backup accept"), "{}", used.stderr);
+    assert_eq!(used.document()["artifacts"][0]["status"], "unknown");
+    let impact =
+        run(&after, 0, "quorate impact pkg:pypi/six -l other --database other.db -o json").document();
+    assert_eq!([&impact["awaits_acceptance"], &impact["artifacts"][0]["stopped"]], [true, true]);
     let said = run(&after, 10, "quorate mirror sqlite:$OLD/ahead.db --once").stderr;
     for words in [&format!("log indexes {first_lost} to "), "(erasures: 1, untrusts: 1)", "backup reconcile"]
     {

@@ -28,7 +28,7 @@ impl Mirror {
         for status in ledgers.values().filter(|it| names::split(&it.ledger).0 == names::split(ledger).0) {
             let rows = match format {
                 Format::SingleLedger => "true".to_owned(),
-                Format::Trail => format!("ledger = '{}'", status.ledger),
+                Format::Trail | Format::RecordedStatus => format!("ledger = '{}'", status.ledger),
             };
             match Box::pin(self.check_ledger(client, status, &rows))
                 .await

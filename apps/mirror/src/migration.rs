@@ -1,4 +1,4 @@
-//! Converts a copy of format 1, or presents it in the current format without changing it.
+//! Converts a copy of an earlier format, or presents one of format 1 in the current format without changing it.
 
 use std::borrow::Cow;
 
@@ -7,22 +7,42 @@ use crate::database::Database;
 use crate::error::Error;
 use crate::json;
 use crate::rows::Row;
-use crate::schema::{Dialect, Format, LEDGERS};
+use crate::schema::{Dialect, Format, LEDGERS, RENAMED_COLUMNS};
 use crate::status::Inventory;
 
 /// Converts the copy in one transaction. Users' indexes, views and grants are kept.
 pub(crate) async fn migrate(database: &mut Database, inventory: &mut Inventory) -> Result<(), Error> {
     let (dialect, ledger) = (database.dialect(), only_ledger(inventory));
     database.begin_write().await?;
-    database.run(&dialect.create_table(&LEDGERS)).await?;
-    database.convert_tables(&ledger).await?;
-    database.run(&Dialect::create_indexes(Format::CURRENT)).await?;
-    normalise_json(database, &ledger).await?;
+    let is_single = inventory.format == Format::SingleLedger;
+    if is_single {
+        database.run(&dialect.create_table(&LEDGERS)).await?;
+        database.convert_tables(&ledger).await?;
+        database.run(&Dialect::create_indexes(Format::CURRENT)).await?;
+        normalise_json(database, &ledger).await?;
+        // SQLite has copied its tables, and a purge returns the space of the old ones.
+        inventory.needs_purge |= dialect == Dialect::Sqlite;
+    }
+    database.run(&replace_views(dialect)).await?;
     inventory.format = Format::CURRENT;
-    // SQLite has copied its tables, and a purge returns the space of the old ones.
-    inventory.needs_purge |= dialect == Dialect::Sqlite;
-    inventory.write(database, Some(&ledger)).await?;
+    inventory.write(database, is_single.then_some(&ledger)).await?;
     database.run("COMMIT").await
+}
+
+/// PostgreSQL changes the views in place, which keeps everything that depends on them.
+fn replace_views(dialect: Dialect) -> String {
+    let views = dialect.views(Format::CURRENT);
+    match dialect {
+        Dialect::Sqlite => views
+            .map(|(name, query)| format!("DROP VIEW IF EXISTS {name}; CREATE VIEW {name} AS {query};"))
+            .concat(),
+        Dialect::Postgres => {
+            let renamed = RENAMED_COLUMNS
+                .map(|(view, old, new)| format!("ALTER TABLE IF EXISTS {view} RENAME {old} TO {new};"));
+            renamed.concat()
+                + &views.map(|(name, query)| format!("CREATE OR REPLACE VIEW {name} AS {query};")).concat()
+        }
+    }
 }
 
 /// Adds the missing columns for this connection only, so that a reader can verify a copy that an earlier release maintains. Must

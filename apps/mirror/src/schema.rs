@@ -1,13 +1,24 @@
 //! The tables, indexes and views of a copy.
 
+use quorate_core::mark::Stamp;
+
 /// The format of the tables. It must change with anything that changes a derived row, such as a parser that finds more components
 /// in an SBOM, because verification would otherwise report older copies as modified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Format {
     /// It lacks `copy_ledgers` and the [added columns](ADDED_COLUMNS). It can be verified, and an update converts it.
     SingleLedger = 1,
+    /// Its views lack the [names](RENAMED_COLUMNS) that tell a record from a verdict, and show records that confer no trust. It can
+    /// be verified, and an update converts it.
     Trail = 2,
+    RecordedStatus = 3,
 }
+
+/// The view, the earlier name and the name in format 3 of each column that shows the status in a record.
+pub(crate) const RENAMED_COLUMNS: [(&str, &str, &str); 2] = [
+    ("artifacts", "status", "recorded_status"),
+    ("components", "artifact_status", "artifact_recorded_status"),
+];
 
 /// The columns that format 1 lacks. They come last in their tables and views.
 const ADDED_COLUMNS: [&str; 3] = ["normalised_json", "erased_in", "ledger"];
@@ -168,14 +179,16 @@ pub(crate) fn in_ledgers(ledgers: &[impl AsRef<str>]) -> String {
 }
 
 impl Format {
-    pub(crate) const CURRENT: Self = Self::Trail;
+    pub(crate) const CURRENT: Self = Self::RecordedStatus;
 
     pub(crate) const fn number(self) -> i64 {
         self as i64
     }
 
     pub(crate) fn from_number(number: i64) -> Option<Self> {
-        [Self::SingleLedger, Self::Trail].into_iter().find(|format| format.number() == number)
+        [Self::SingleLedger, Self::Trail, Self::RecordedStatus]
+            .into_iter()
+            .find(|format| format.number() == number)
     }
 
     /// The tables, without those of the index.
@@ -183,7 +196,7 @@ impl Format {
         let tables = [STATUS, LOG, OPERATIONS, DOCUMENTS, SBOM_COMPONENTS];
         match self {
             Self::SingleLedger => tables.iter().map(Table::in_format_1).collect(),
-            Self::Trail => tables.into_iter().chain([LEDGERS]).collect(),
+            Self::Trail | Self::RecordedStatus => tables.into_iter().chain([LEDGERS]).collect(),
         }
     }
 }
@@ -229,7 +242,7 @@ impl Dialect {
             "operations_by_log_index ON operations (log_index, position)",
             &format!("operations_not_json ON operations (is_json, stream, ledger) WHERE {IS_NOT_JSON}"),
         ];
-        let indexes = always.iter().chain(added.iter().filter(|_| format == Format::Trail));
+        let indexes = always.iter().chain(added.iter().filter(|_| format != Format::SingleLedger));
         indexes.map(|index| format!("CREATE INDEX IF NOT EXISTS {index};\n")).collect()
     }
 
@@ -292,13 +305,29 @@ impl Dialect {
         }
     }
 
+    /// The further condition that leaves out a trusted record whose author could not approve. The stamp of its transaction tells,
+    /// because the leader accepts no mark from such an author.
+    fn record_counts(self, cast: &str) -> String {
+        let salt = Stamp::Ordinary.apply(Default::default());
+        let start = salt.iter().take_while(|byte| **byte == 0).count();
+        let stamp = match (self, hex::encode(&salt[start..])) {
+            (Self::Sqlite, hex) => format!("X'{hex}'"),
+            (Self::Postgres, hex) => format!("decode('{hex}', 'hex')"),
+        };
+        format!(
+            " AND (notary{cast} ->> 'status' <> 'trusted' OR (SELECT substr(l.meta_salt, {}) FROM log AS l \
+             WHERE l.ledger = operations.ledger AND l.log_index = operations.log_index) <> {stamp})",
+            start + 1
+        )
+    }
+
     /// The name and the query of each view. A view uses only those before it.
     pub(crate) fn views(self, format: Format) -> [(&'static str, String); 7] {
         let (now, cast) = match self {
             Self::Sqlite => ("strftime('%Y-%m-%dT%H:%M:%fZ', 'now')", ""),
             Self::Postgres => ("now()", "::jsonb"),
         };
-        let added = |text| if format == Format::Trail { text } else { "" };
+        let added = |text| if format == Format::SingleLedger { "" } else { text };
         let (ledger, erased_in) = (added(", ledger"), added(", erased_in"));
         let (d_ledger, same_ledger) = (added(", d.ledger"), added(" AND a.ledger || '' = d.ledger"));
         let written = "key, revision, log_index, position, time, author";
@@ -310,16 +339,22 @@ impl Dialect {
         let current = |kind: &str| {
             format!("notary IS NOT NULL AND notary{cast} ->> 'type' = '{kind}' AND {is_current}")
         };
-        let artifact = fields(&["name", "kind", "status", "signer", "manifest", "document"]);
-        let attestation = fields(&["subject", "predicate_type", "format", "document"]);
+        let is_renamed = format == Format::RecordedStatus;
+        let [status, artifact_status] =
+            RENAMED_COLUMNS.map(|(_, old, new)| if is_renamed { new } else { old });
+        let (named, rest) = (fields(&["name", "kind"]), fields(&["signer", "manifest", "document"]));
+        let artifact = format!(
+            "key AS sha256, {named}, notary{cast} ->> 'status' AS {status}, {rest}, {written}, json{ledger}"
+        );
+        let counts = if is_renamed { self.record_counts(cast) } else { String::new() };
+        let stated = fields(&["subject", "predicate_type", "format", "document"]);
+        let attestation = format!("{stated}, {written}{ledger}");
+        let [is_artifact, is_attestation] = ["artifact", "attestation"].map(current);
         let link = fields(&["subject", "document"]);
+        let history =
+            format!("operation, expires_at, superseded_at, erased_at, {contents}{ledger}{erased_in}");
         [
-            (
-                "history",
-                format!(
-                    "SELECT {written}, operation, expires_at, superseded_at, erased_at, {contents}{ledger}{erased_in} FROM operations"
-                ),
-            ),
+            ("history", format!("SELECT {written}, {history} FROM operations")),
             (
                 "current_values",
                 format!(
@@ -332,20 +367,8 @@ impl Dialect {
                     "SELECT stream, {written}, erased_at, {contents}{ledger}{erased_in} FROM operations WHERE stream IS NOT NULL"
                 ),
             ),
-            (
-                "artifacts",
-                format!(
-                    "SELECT key AS sha256, {artifact}, {written}, json{ledger} FROM operations WHERE {}",
-                    current("artifact")
-                ),
-            ),
-            (
-                "attestations",
-                format!(
-                    "SELECT {attestation}, {written}{ledger} FROM operations WHERE {}",
-                    current("attestation")
-                ),
-            ),
+            ("artifacts", format!("SELECT {artifact} FROM operations WHERE {is_artifact}{counts}")),
+            ("attestations", format!("SELECT {attestation} FROM operations WHERE {is_attestation}")),
             // Every revision counts: a release still contains its components after it is notarized again without the SBOM.
             (
                 "artifact_documents",
@@ -358,7 +381,7 @@ impl Dialect {
             (
                 "components",
                 format!(
-                    "SELECT d.artifact, a.name AS artifact_name, a.status AS artifact_status, c.name, c.version, c.purl, \
+                    "SELECT d.artifact, a.name AS artifact_name, a.{status} AS {artifact_status}, c.name, c.version, c.purl, \
                  c.sha256, c.index_name, d.document, d.log_index{d_ledger} FROM sbom_components AS c \
                  JOIN artifact_documents AS d ON d.document = c.document LEFT JOIN artifacts AS a ON a.sha256 = d.artifact{same_ledger}"
                 ),

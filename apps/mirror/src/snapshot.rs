@@ -1,6 +1,6 @@
 //! Runs users' statements on an SQLite copy.
 
-use quorate_client::{CheckpointOptions, Ledger};
+use quorate_client::{CheckpointOptions, Client, Ledger};
 use rusqlite::{Connection, params_from_iter};
 
 use crate::cell::Cell;
@@ -15,6 +15,7 @@ use crate::update::Updated;
 /// A copy that is held at one checkpoint, even while other processes update it.
 pub struct Snapshot {
     pub(crate) database: Database,
+    pub(crate) client: Client,
     /// The update that led to this snapshot.
     pub updated: Updated,
 }
@@ -53,7 +54,7 @@ impl Mirror {
                 self.database.shadow(name, "*", &in_ledgers(selected)).await?;
             }
         }
-        Ok(Snapshot { database: self.database, updated })
+        Ok(Snapshot { database: self.database, client: source.trail.client().clone(), updated })
     }
 
     /// Checks a statement before a possibly long update, and returns whether it is a query. If it creates or drops an index

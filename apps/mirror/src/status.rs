@@ -62,7 +62,7 @@ impl Inventory {
                 let status = origin.and_then(|origin| Status::parse(origin.ledger().as_str(), position));
                 vec![status.ok_or_else(|| damaged(STATUS.name))?]
             }
-            (Format::Trail, _) => {
+            (Format::Trail | Format::RecordedStatus, _) => {
                 let query = format!("SELECT {} FROM copy_ledgers", LEDGERS.column_list());
                 let parse = |row: &Row| Status::parse(row[0].as_str()?, &row[1..]);
                 let statuses = database.rows(&query, &[]).await?.iter().map(parse).collect::<Option<_>>();
@@ -99,7 +99,7 @@ impl Inventory {
     pub(crate) async fn verify_summary(&self, database: &mut Database) -> Result<(), Error> {
         let rows = match self.format {
             Format::SingleLedger => return Ok(()),
-            Format::Trail => database.count("copy_ledgers").await?,
+            Format::Trail | Format::RecordedStatus => database.count("copy_ledgers").await?,
         };
         if rows == self.ledgers.len() as u64 && read_summary(database).await? == self.summary() {
             return Ok(());

@@ -1,12 +1,13 @@
-//! Finds the artifacts whose SBOMs list a package. It is a plainer view of an [impact query](crate::impact).
+//! Finds the artifacts that are or contain a package. It is a plainer view of an [impact query](crate::impact).
 
 use std::collections::BTreeSet;
 
 use quorate_client::{Hash, LogIndex};
+use quorate_notary::rule::Concern;
 use quorate_notary::{Identity, Package};
 
 use crate::error::Error;
-use crate::impact::{Affected, Finding, Scope, Subject};
+use crate::impact::{Affected, Finding, Subject, is_package};
 use crate::snapshot::Snapshot;
 
 /// The component to look for.
@@ -25,21 +26,49 @@ pub enum PackageQuery {
     },
 }
 
-/// An artifact that contains the component.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+/// An artifact that contains the component at any depth, or is a file of that package.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Usage {
     /// The name in the artifact's record; `None` if it has only an attestation.
     pub name: Option<String>,
     /// The artifact's digest in hex.
     pub artifact: String,
-    /// The status in the artifact's record.
-    pub status: Option<String>,
+    /// The artifact's verdict under the default policy.
+    pub status: &'static str,
     /// The package URL of the component, or else its name.
     pub component: String,
-    /// The SBOM or attestation that lists the component.
-    pub document: String,
-    /// The transaction that first linked the document to the artifact.
-    pub index: LogIndex,
+    /// As [`Finding::path`].
+    pub path: Vec<String>,
+    /// The SBOM or attestation that lists the component; `None` for a file of the package.
+    pub document: Option<String>,
+    /// The transaction that first linked that document to an artifact or a component.
+    pub index: Option<LogIndex>,
+    /// As [`Affected::concerns`].
+    pub concerns: Vec<Concern>,
+}
+
+impl Usage {
+    fn new(artifact: &Affected, finding: &Finding) -> Option<Self> {
+        let listed_in = finding.listed_in.as_ref();
+        let is_built = listed_in.is_none() && !artifact.kind.as_deref().is_some_and(is_package);
+        let own_package = finding.matched_as.as_ref().filter(|it| is_built && it.starts_with("pkg:"));
+        // An attestation names an image by the digest with which it is deployed.
+        let manifest = listed_in.map(|it| &it.subject).filter(|it| artifact.other_digests.contains(it));
+        Some(Self {
+            component: finding.component.as_ref().or(own_package)?.clone(),
+            name: artifact.name.clone(),
+            artifact: manifest.unwrap_or(&artifact.digest).clone(),
+            status: artifact.status,
+            path: finding.path.clone(),
+            document: listed_in.map(|it| it.document.clone()),
+            index: listed_in.map(|it| LogIndex::new(it.index)),
+            concerns: artifact.concerns.clone(),
+        })
+    }
+
+    const fn order(&self) -> impl Ord {
+        (&self.name, &self.artifact, &self.component, &self.document, self.index, &self.path)
+    }
 }
 
 /// The result of a search.
@@ -51,6 +80,8 @@ pub struct Uses {
     pub searched: u64,
     /// The documents that could not be searched, because they are incomplete, changed, erased or unreadable.
     pub unreadable: Vec<String>,
+    /// As [`Impact::awaits_acceptance`](crate::Impact::awaits_acceptance).
+    pub awaits_acceptance: bool,
 }
 
 impl PackageQuery {
@@ -87,7 +118,8 @@ impl From<PackageQuery> for Subject {
 }
 
 impl Snapshot {
-    /// Lists the artifacts that contain a component, according to every SBOM and attestation that is not retracted.
+    /// Lists the artifacts that contain a component, according to every SBOM and attestation that is not retracted, and the
+    /// files of that package.
     ///
     /// # Errors
     /// [`Error`] if the database fails.
@@ -100,25 +132,17 @@ impl Snapshot {
     /// # Errors
     /// [`Error`] if the database fails.
     pub async fn uses(&mut self, subject: Subject) -> Result<Uses, Error> {
-        let impact = self.search(&[subject], Scope::Listings).await?;
-        let usage = |artifact: &Affected, finding: &Finding| {
-            let listed_in = finding.listed_in.clone()?;
-            Some(Usage {
-                name: artifact.name.clone(),
-                artifact: listed_in.subject,
-                status: artifact.status.map(str::to_owned),
-                component: finding.component.clone()?,
-                document: listed_in.document,
-                index: LogIndex::new(listed_in.index),
-            })
-        };
-        let found = impact
-            .artifacts
-            .iter()
-            .flat_map(|it| it.findings.iter().filter_map(|finding| usage(it, finding)));
+        let impact = self.impact(&[subject]).await?;
+        let findings =
+            impact.artifacts.iter().flat_map(|it| it.findings.iter().map(move |finding| (it, finding)));
+        let mut found: Vec<_> =
+            findings.filter_map(|(artifact, finding)| Usage::new(artifact, finding)).collect();
+        found.sort_by(|one, other| one.order().cmp(&other.order()));
+        found.dedup();
         let unreadable = impact.unreadable.iter().filter_map(|it| it.document.clone());
         Ok(Uses {
-            found: Vec::from_iter(found.collect::<BTreeSet<_>>()),
+            found,
+            awaits_acceptance: impact.awaits_acceptance,
             searched: impact.searched as u64,
             unreadable: Vec::from_iter(unreadable.collect::<BTreeSet<_>>()),
         })

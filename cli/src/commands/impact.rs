@@ -16,9 +16,10 @@ mod pods;
 /// List the artifacts that untrusts and advisories affect, and by which components
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Without a subject, lists what is affected by any untrust or advisory that is in force. A subject does
-not have to be untrusted: the column STATUS shows whether it is. A package URL without a version
-stands for all versions.
+Without a subject, lists what is affected by any untrust or advisory that is in force, or by a
+document that cannot be read. A subject does not have to be untrusted: the column CAUSE shows whether
+it is. A package URL without a version stands for all versions. A component counts at any depth.
+STATUS is the verdict of `quorate authenticate` for the artifact.
 
 The command searches every SBOM through the verified copy that `quorate sql` keeps, so the result is
 complete as of the checkpoint that it names. It also counts the artifacts that have no SBOM. It exits
@@ -44,7 +45,7 @@ pub(crate) struct Args {
     copy: LocalCopy,
 }
 
-const COLUMNS: [&str; 15] = [
+const COLUMNS: [&str; 16] = [
     "artifact",
     "digest",
     "status",
@@ -60,6 +61,7 @@ const COLUMNS: [&str; 15] = [
     "pods",
     "ledger",
     "checkpoint_size",
+    "component_status",
 ];
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
@@ -142,7 +144,9 @@ fn csv(document: &Document, size: u64) -> String {
             cells.iter().map(|it| if it.is_empty() { Cell::Null } else { Cell::Text((*it).to_owned()) }),
         ))
     };
-    let row = |cells: [&str; 13]| line(&[&cells[..], &[&document.ledger, &size]].concat());
+    let row = |cells: [&str; 13], component_status: &str| {
+        line(&[&cells[..], &[&document.ledger, &size, component_status]].concat())
+    };
     let mut lines = line(&COLUMNS);
     for artifact in &document.impact.artifacts {
         let running = document
@@ -153,10 +157,10 @@ fn csv(document: &Document, size: u64) -> String {
         let pods = running.map(|it| format!("{}/{}", it.namespace, it.pod)).collect::<Vec<_>>().join(" ");
         for finding in &artifact.findings {
             for cause in finding.causes.iter().map(Some).chain(finding.causes.is_empty().then_some(None)) {
-                lines.push_str(&row([
+                let cells = [
                     artifact.name.as_deref().unwrap_or_default(),
                     &artifact.digest,
-                    finding.status,
+                    artifact.status,
                     finding.component.as_deref().unwrap_or_default(),
                     finding.matched_as.as_deref().unwrap_or_default(),
                     &finding.path.join(" > "),
@@ -167,28 +171,16 @@ fn csv(document: &Document, size: u64) -> String {
                     cause.and_then(|it| it.reason.as_deref()).unwrap_or_default(),
                     cause.and_then(|it| it.exception.as_ref()).map_or("", |it| &it.expires),
                     &pods,
-                ]));
+                ];
+                lines.push_str(&row(cells, finding.status));
             }
         }
     }
     for it in &document.impact.unreadable {
         let (name, stored) =
             (it.name.as_deref().unwrap_or_default(), it.document.as_deref().unwrap_or_default());
-        lines.push_str(&row([
-            name,
-            &it.digest,
-            "unreadable",
-            "",
-            "",
-            "",
-            "",
-            stored,
-            "",
-            "",
-            &it.problem,
-            "",
-            "",
-        ]));
+        let cells = [name, &it.digest, "unreadable", "", "", "", "", stored, "", "", &it.problem, "", ""];
+        lines.push_str(&row(cells, ""));
     }
     lines
 }

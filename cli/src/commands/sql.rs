@@ -24,9 +24,11 @@ the column ledger (docs/sql.md lists all of them):
   events          stream, key, log_index, position, time, author, value, json, erased_at
   current_values  key, revision, log_index, time, author, value, json, expires_at
   history         the same, and operation, superseded_at, erased_at
-  artifacts       sha256, name, kind, status, signer, log_index, time, author, json
-  components      artifact, artifact_name, artifact_status, name, version, purl, sha256
+  artifacts       sha256, name, kind, recorded_status, signer, log_index, time, author, json
+  components      artifact, artifact_name, artifact_recorded_status, name, version, purl, sha256
   attestations    subject, predicate_type, format, document, log_index, time, author
+
+The last three show what was recorded, which is not a verdict: `quorate list` shows that.
 
   quorate sql \"SELECT time, value FROM events WHERE CAST(json ->> 'user' AS TEXT) = ?\" --param alice
   quorate sql \"CREATE INDEX by_user ON operations (CAST(json ->> 'user' AS TEXT), time)\"

@@ -1,28 +1,25 @@
 //! `quorate where-used`: the artifacts that contain a package.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use quorate_client::Hash;
 use quorate_mirror::{Mirror, PackageQuery, Subject, Usage};
-use quorate_notary::rule::Profile;
-use quorate_notary::{PackageRange, Verdict};
+use quorate_notary::PackageRange;
 use serde::Serialize;
 
 use crate::args::Global;
 use crate::copy::{self, LocalCopy};
 use crate::error::{CliError, Exit};
+use crate::output::impact::AWAITS_ACCEPTANCE;
 use crate::output::profile::Concern;
 use crate::output::{Table, json, text};
-use crate::session::{Session, online};
+use crate::session::online;
 
-/// List the artifacts whose SBOMs contain a package
+/// List the artifacts that contain a package, and the files of that package
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Searches every SBOM that was attached with `notarize --sbom` or stored with `attest`, unless it is
-retracted, through the verified copy that `quorate sql` keeps. A package URL matches the spellings
-of other tools too, and every version if it has none. Exits with code 4 if no artifact contains the
-package, or 1 if none was found but an SBOM could not be searched. `quorate impact` also shows the
-path to each component.
+retracted, through the verified copy that `quorate sql` keeps. It follows components that have SBOMs
+of their own. A package URL matches the spellings of other tools too, and every version if it has
+none. STATUS is the verdict of `quorate authenticate` for the artifact. Exits with code 4 if no
+artifact contains the package, or 1 if none was found but an SBOM could not be searched.
 
   quorate where-used pkg:maven/org.apache.logging.log4j/log4j-core@2.14.1
   quorate where-used 'pkg:npm/left-pad@<1.2.0'
@@ -49,44 +46,29 @@ struct Document {
 struct Artifact {
     name: Option<String>,
     digest: String,
-    status: Option<String>,
+    status: &'static str,
     component: String,
-    document: String,
-    index: String,
-    /// The verdict over all identities; `None` if the digest is not a SHA-256.
-    status_now: Option<&'static str>,
+    path: Vec<String>,
+    document: Option<String>,
+    index: Option<String>,
+    /// The verdict, under the name that it has in the documents of `list` and `inspect`.
+    status_now: &'static str,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     concerns: Vec<Concern>,
 }
 
 impl Artifact {
-    fn new(usage: Usage, profiles: &BTreeMap<String, Profile>) -> Self {
-        let Usage { name, artifact, status, component, document, index } = usage;
-        let profile = profiles.get(&artifact);
-        let concerns = profile.map(Profile::concerns).unwrap_or_default();
+    fn new(Usage { name, artifact, status, component, path, document, index, concerns }: Usage) -> Self {
         Self {
             name,
             digest: artifact,
             status,
             component,
+            path,
             document,
-            index: index.to_string(),
-            status_now: profile.map(|it| it.review.decisive().verdict.word()),
+            index: index.map(|index| index.to_string()),
+            status_now: status,
             concerns: concerns.iter().map(Concern::of).collect(),
-        }
-    }
-
-    fn shown_status(&self) -> String {
-        // The digest of a manifest has no record of its own, so it takes the status of its image.
-        let verdict = self.status_now.filter(|word| *word != Verdict::Unknown.word());
-        let status = verdict.or(self.status.as_deref()).unwrap_or("-");
-        let concern = self.concerns.iter().max_by_key(|it| it.component.is_some());
-        match concern {
-            Some(concern) if status == Verdict::Trusted.word() => {
-                format!("trusted, but has {}", concern.kind())
-            }
-            Some(concern) if status == "-" => format!("has {}", concern.kind()),
-            _ => status.to_owned(),
         }
     }
 }
@@ -116,10 +98,12 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
                 text::line(document)
             ));
         }
-        let profiles = profiles(session, &uses.found).await?;
+        if uses.awaits_acceptance {
+            session.output.warn(AWAITS_ACCEPTANCE);
+        }
         let document = Document {
             ledger: session.ledger_name.clone(),
-            artifacts: uses.found.into_iter().map(|usage| Artifact::new(usage, &profiles)).collect(),
+            artifacts: uses.found.into_iter().map(Artifact::new).collect(),
             searched: uses.searched.to_string(),
             unreadable: uses.unreadable,
             checkpoint: json::Checkpoint::of(checkpoint),
@@ -136,21 +120,12 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     })
 }
 
-async fn profiles(session: &Session, found: &[Usage]) -> Result<BTreeMap<String, Profile>, CliError> {
-    let digests: BTreeSet<_> = found.iter().filter_map(|it| Hash::from_hex(&it.artifact).ok()).collect();
-    if digests.is_empty() {
-        return Ok(BTreeMap::new());
-    }
-    let artifacts: Vec<_> = digests.into_iter().map(quorate_notary::Artifact::from_hash).collect();
-    let profiles = session.notary().examine(&artifacts).await?;
-    Ok(profiles.into_iter().map(|profile| (profile.review.artifact.key(), profile)).collect())
-}
-
 fn table(document: &Document) -> String {
     let mut table = Table::new(["ARTIFACT", "STATUS", "COMPONENT", "INDEX", "DIGEST"]);
-    for artifact in &document.artifacts {
-        let Artifact { name, digest, component, index, .. } = artifact;
-        table.row([name.as_deref().unwrap_or("-"), &artifact.shown_status(), component, index, digest]);
+    for Artifact { name, digest, status, component, path, index, .. } in &document.artifacts {
+        let route = path.iter().chain([component]).map(String::as_str).collect::<Vec<_>>().join(" > ");
+        let route = if index.is_some() { route } else { format!("(the artifact itself) as {route}") };
+        table.row([name.as_deref().unwrap_or("-"), status, &route, index.as_deref().unwrap_or("-"), digest]);
     }
     table.to_string()
 }

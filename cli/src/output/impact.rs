@@ -9,6 +9,8 @@ use super::{Output, Table, json, text};
 /// A feed can list thousands of versions in one range. The JSON output has all of them.
 const MAX_RANGE: usize = 80;
 const SHOWN_UNREADABLE: usize = 10;
+pub(crate) const AWAITS_ACCEPTANCE: &str = "the cluster was restored and may have lost untrusts, so every artifact is refused until an \
+    administrator runs `quorate backup reconcile` and `quorate backup accept` (docs/operations/restore.md)";
 
 /// The document `impact`.
 #[derive(Debug, Serialize)]
@@ -89,26 +91,30 @@ impl Document {
             let more = text::count(unreadable.len() - SHOWN_UNREADABLE, "more document");
             output.warn(&format!("{more} could not be read; `quorate impact -o json` lists them"));
         }
+        if self.impact.awaits_acceptance {
+            output.warn(AWAITS_ACCEPTANCE);
+        }
         self.warnings.iter().for_each(|warning| output.warn(&text::line(warning)));
     }
 }
 
-/// One row for each affected component. Several SBOMs of an artifact that agree share a row.
+/// One row for each affected component, with the status of the artifact. Several SBOMs of an artifact that agree share a row.
 pub(crate) fn table(artifacts: &[Affected]) -> String {
     let mut table = Table::new(["ARTIFACT", "DIGEST", "STATUS", "CAUSE", "COMPONENT"]);
     for artifact in artifacts {
-        let row = |it: &Finding| {
-            (it.status, it.causes.iter().map(cause).collect::<Vec<_>>().join(", "), component(it))
-        };
+        let row = |it: &Finding| (it.causes.iter().map(cause).collect::<Vec<_>>().join(", "), component(it));
         let mut rows: Vec<_> = artifact.findings.iter().map(row).collect();
         rows.sort();
         rows.dedup();
-        for (status, causes, component) in &rows {
+        if rows.is_empty() {
+            rows.push(("an unreadable document".to_owned(), "-".to_owned()));
+        }
+        for (causes, component) in &rows {
             let causes = if causes.is_empty() { "-" } else { causes };
             table.row([
                 artifact.name.as_deref().unwrap_or("-"),
                 short_digest(artifact),
-                status,
+                artifact.status,
                 causes,
                 component,
             ]);
@@ -137,7 +143,10 @@ fn cause(cause: &Cause) -> String {
             format!("{id} (exempt until {}Z)", exception.expires.split(['.', 'Z']).next().unwrap_or_default())
         }
         (Some(id), None, _) => id.clone(),
-        (None, _, Some(index)) => format!("record at index {index}"),
+        (None, _, Some(index)) => match &cause.reason {
+            Some(reason) => format!("{} (record at index {index})", text::shorten(reason, MAX_RANGE)),
+            None => format!("record at index {index}"),
+        },
         (None, _, None) => format!("a damaged entry for {}", text::shorten(&cause.withdrawn, MAX_RANGE)),
     }
 }

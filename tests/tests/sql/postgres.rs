@@ -161,6 +161,7 @@ fn converts_format_1_and_follows_a_trail(shell: &Shell, postgres: &Postgres) {
     let old = format!(
         "ALTER SCHEMA quorate RENAME TO current_format; CREATE SCHEMA quorate; {tables} {rows} \
          CREATE INDEX by_user ON operations USING hash ((json ->> 'user')); CREATE VIEW mine AS SELECT * FROM events; \
+         CREATE VIEW released AS SELECT status FROM artifacts; \
          CREATE ROLE analyst; GRANT USAGE ON SCHEMA quorate TO analyst; GRANT SELECT ON ALL TABLES IN SCHEMA quorate TO analyst"
     );
     postgres.try_query(&old).unwrap();
@@ -189,6 +190,8 @@ fn converts_format_1_and_follows_a_trail(shell: &Shell, postgres: &Postgres) {
     }
     let kept = "SET ROLE analyst; SELECT count(*), 'by_user'::regclass FROM mine, copy_ledgers WHERE json ->> 'user' = 'later'";
     assert_eq!(postgres.try_query(kept).as_deref(), Ok("2|by_user"));
+    let renamed = "SET ROLE analyst; SELECT status, recorded_status FROM released, artifacts";
+    assert_eq!(postgres.try_query(renamed).as_deref(), Ok("trusted|trusted"));
 
     let select = "SELECT ledger, key, revision FROM events WHERE CAST(json ->> 'user' AS TEXT) = ?";
     let erase = "quorate erase --from - --i-understand default --max 6";

@@ -66,7 +66,7 @@ impl Database {
         }
     }
 
-    /// Converts the tables and views of format 1, whose rows belong to `ledger`. Must be called in a transaction.
+    /// Converts the tables of format 1, whose rows belong to `ledger`. Must be called in a transaction.
     pub(crate) async fn convert_tables(&mut self, ledger: &str) -> Result<(), Error> {
         match self {
             Self::Sqlite(database) => database.convert_tables(ledger),

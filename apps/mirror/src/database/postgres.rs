@@ -14,7 +14,7 @@ use super::{postgres_catalog, postgres_url};
 use crate::cell::Cell;
 use crate::error::Error;
 use crate::rows::Row;
-use crate::schema::{self, Dialect, Format, OPERATIONS, Table};
+use crate::schema::{self, OPERATIONS, Table};
 
 /// PostgreSQL counts time from the year 2000. This is that instant, in microseconds since the Unix epoch.
 const EPOCH: i64 = 946_684_800_000_000;
@@ -120,7 +120,7 @@ impl Postgres {
         Ok(())
     }
 
-    /// Alters the tables and views in place, which keeps everything that depends on them.
+    /// Alters the tables in place, which keeps everything that depends on them.
     pub(super) async fn convert_tables(&self, ledger: &str) -> Result<(), Error> {
         let is_too_old = "SELECT 1 WHERE current_setting('server_version_num')::int < 130000";
         if self.client.query_opt(is_too_old, &[]).await?.is_some() {
@@ -140,9 +140,6 @@ impl Postgres {
             );
         }
         self.client.batch_execute(&statements).await?;
-        for (name, query) in Dialect::Postgres.views(Format::CURRENT) {
-            self.client.batch_execute(&format!("CREATE OR REPLACE VIEW {name} AS {query}")).await?;
-        }
         // A role that could verify or maintain the copy needs the new table for that.
         let grants = "SELECT format('GRANT %s ON copy_ledgers TO %s', privilege_type, \
             CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END) \

@@ -155,10 +155,6 @@ impl Sqlite {
         for statement in attached {
             self.connection.execute(&statement, [])?;
         }
-        for (name, query) in Dialect::Sqlite.views(Format::CURRENT) {
-            self.connection
-                .execute_batch(&format!("DROP VIEW IF EXISTS {name}; CREATE VIEW {name} AS {query};"))?;
-        }
         self.set_statistics()
     }
 

@@ -1,24 +1,20 @@
 //! Turns the profiles that the rule has produced into a report.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use quorate_client::Hash;
-use quorate_keys::registry::{ATTESTATION, ATTESTATION_DOCUMENT, SBOM};
-use quorate_notary::rule::{Contents, Document, Exception, Origin, Profile, RangeMatch};
-use quorate_notary::{Assessment, Identity, Kind, Review, Status};
+use quorate_keys::registry::ATTESTATION;
+use quorate_notary::rule::{Contents, Document, Exception, Profile, RangeMatch};
+use quorate_notary::{Assessment, Identity, Kind, Review, Verdict};
 use quorate_time::rfc3339;
+use quorate_verdict::{Enforcement, Rule};
 
+use super::nesting::{Components, name_of, sboms};
 use super::report::{Affected, Cause, Exemption, Finding, Impact, ListedIn, Unreadable};
+use super::status::DefaultGate;
 use super::subject::{Match, Selection};
 use super::survey::{Summary, Survey};
-use crate::index::Outline;
-
-/// A distinct component that matches.
-pub(super) struct Hit {
-    pub(super) matched: Match,
-    /// Its state in any artifact that has no exception.
-    pub(super) review: Review,
-}
+use crate::index::Outlines;
 
 pub(super) struct Examined<'a> {
     pub(super) digest: String,
@@ -30,43 +26,57 @@ pub(super) struct Examined<'a> {
 /// A report that is being collected.
 pub(super) struct Tally<'a> {
     selection: &'a Selection<'a>,
-    hits: &'a BTreeMap<Hash, Hit>,
-    outlines: &'a BTreeMap<String, Outline>,
+    gate: &'a DefaultGate,
     impact: Impact,
     searched: BTreeSet<String>,
     with_sbom: BTreeSet<Hash>,
-    /// The digests whose documents belong to an artifact that was added.
+    /// The digests whose attestations belong to an artifact that was counted.
     subjects: BTreeSet<String>,
 }
 
 impl<'a> Tally<'a> {
-    pub(super) fn new(
-        selection: &'a Selection<'a>,
-        hits: &'a BTreeMap<Hash, Hit>,
-        outlines: &'a BTreeMap<String, Outline>,
-    ) -> Self {
-        let impact = Impact { unmatched: (0..selection.subjects.len()).collect(), ..Impact::default() };
+    pub(super) fn new(selection: &'a Selection<'a>, gate: &'a DefaultGate) -> Self {
+        let impact = Impact {
+            unmatched: (0..selection.subjects.len()).collect(),
+            awaits_acceptance: gate.is_restore_pending,
+            ..Impact::default()
+        };
         let (searched, with_sbom, subjects) = Default::default();
-        Self { selection, hits, outlines, impact, searched, with_sbom, subjects }
+        Self { selection, gate, impact, searched, with_sbom, subjects }
     }
 
     pub(super) fn has_subject(&self, subject: &str) -> bool {
         self.subjects.contains(subject)
     }
 
-    pub(super) fn add(&mut self, examined: &Examined<'_>) {
+    /// Notes that the search covers an artifact's own documents.
+    pub(super) fn count_documents(&mut self, profile: &Profile) {
+        self.subjects.extend(profile.documents.iter().filter_map(attested_subject).map(str::to_owned));
+        self.searched.extend(sboms(profile));
+        if profile.documents.iter().any(|it| !matches!(it.contents, Contents::Other(_))) {
+            self.with_sbom.insert(profile.review.artifact.sha256);
+        }
+    }
+
+    pub(super) fn add(&mut self, examined: &Examined<'_>, outlines: &Outlines, components: &Components) {
         let Examined { digest, summary, profile } = examined;
-        let is_notarized = summary.is_some_and(|summary| summary.was_notarized);
-        // The untrust of an image's manifest has a record too, and must not stand for the image a second time.
-        if !is_notarized && (summary.is_some() || profile.documents.is_empty()) {
-            return;
+        let name = summary.and_then(|it| it.name.clone());
+        let mut findings = Vec::new();
+        for document in profile.all_documents() {
+            self.add_listed(document, outlines, components, &mut findings);
+            self.impact.unreadable.extend(document.problem().map(|problem| Unreadable {
+                name: name.clone(),
+                digest: digest.clone(),
+                document: name_of(document),
+                problem,
+            }));
         }
-        let own = self.selection.find(profile).map(|matched| self.finding(&profile.review, &matched));
-        let mut findings = Vec::from_iter(own);
-        for document in &profile.documents {
-            self.add_document(examined, document, &mut findings);
+        let decision = self.gate.decide(profile);
+        if let Some(matched) = self.selection.find(profile) {
+            findings.insert(0, self.finding(&profile.review, &matched, decision.verdict()));
         }
-        if findings.is_empty() {
+        let is_refused_for_contents = decision.refusals.iter().any(|it| it.rule == Rule::Components);
+        if findings.is_empty() && !(is_refused_for_contents && self.selection.subjects.is_empty()) {
             return;
         }
         let digests = profile
@@ -77,68 +87,81 @@ impl<'a> Tally<'a> {
         let other_digests =
             digests.filter(|it| *it != profile.review.artifact.sha256).map(|it| it.to_string()).collect();
         self.impact.artifacts.push(Affected {
-            name: summary.and_then(|it| it.name.clone()),
+            name,
             digest: digest.clone(),
             kind: summary.and_then(|it| it.kind.clone()),
-            status: summary.and_then(|it| it.status).map(Status::word),
-            stopped: findings.iter().any(|finding| finding.stopped),
+            status: decision.verdict().word(),
+            stopped: !decision.passes(Enforcement::Enforce),
+            reason: decision.refusals.into_iter().next().map(|refusal| refusal.reason),
             other_digests,
             findings,
+            concerns: profile.concerns(),
         });
     }
 
-    fn add_document(&mut self, examined: &Examined<'_>, document: &Document, findings: &mut Vec<Finding>) {
-        let name = match &document.origin {
-            Origin::Attached(sha256) => Some(document_name(SBOM.directory(), sha256)),
-            Origin::Attested(sha256) => Some(document_name(ATTESTATION_DOCUMENT.directory(), sha256)),
-            Origin::Erased => None,
-        };
-        let attested =
-            document.key.strip_prefix(ATTESTATION.prefix()).and_then(|rest| rest.split('/').next());
-        self.subjects.extend(attested.map(str::to_owned));
-        match (&document.contents, name) {
-            (Contents::Other(_), _) | (Contents::Sbom(_), None) => return,
-            (Contents::Unparsable(problem) | Contents::Lost(problem), name) => {
-                self.impact.unreadable.push(Unreadable {
-                    name: examined.summary.and_then(|it| it.name.clone()),
-                    digest: examined.digest.clone(),
-                    document: name,
-                    problem: format!("{} {problem}", document.name()),
-                });
+    /// Adds the components of an SBOM that match. The rule has reviewed them in the order of the outline.
+    fn add_listed(
+        &mut self,
+        document: &Document,
+        outlines: &Outlines,
+        components: &Components,
+        findings: &mut Vec<Finding>,
+    ) {
+        let Some(name) = name_of(document).filter(|_| !document.components().is_empty()) else { return };
+        for (entry, review) in outlines[&name].listed.iter().zip(document.components()) {
+            let component = &components[&entry.id];
+            let Some(matched) = &component.matched else { continue };
+            let mut finding = self.finding(review, matched, component.status);
+            finding.path = document.path.iter().map(|step| step.component.clone()).collect();
+            if finding.component.is_some() {
+                finding.path.extend(entry.path.iter().cloned());
+            } else {
+                // What a nested SBOM describes is the component to which it belongs.
+                finding.component = finding.path.pop();
             }
-            (Contents::Sbom(sbom), Some(name)) => {
-                let subject = attested.unwrap_or(&document.key);
-                let (outlines, hits) = (self.outlines, self.hits);
-                for (position, (id, path)) in outlines[&name].listed.iter().enumerate() {
-                    let hit = &hits[id];
-                    let listed_in = ListedIn {
-                        document: name.clone(),
-                        subject: subject.to_owned(),
-                        index: document.index.get(),
-                    };
-                    let finding =
-                        self.finding(sbom.reviews.get(position).unwrap_or(&hit.review), &hit.matched);
-                    findings.push(Finding { path: path.clone(), listed_in: Some(listed_in), ..finding });
-                }
-                self.searched.insert(name);
-            }
+            finding.listed_in = Some(ListedIn {
+                document: name.clone(),
+                subject: attested_subject(document).unwrap_or(&document.key).to_owned(),
+                index: document.index.get(),
+            });
+            findings.push(finding);
         }
-        self.with_sbom.insert(examined.profile.review.artifact.sha256);
+        self.searched.insert(name);
     }
 
-    fn finding(&mut self, review: &Review, matched: &Match) -> Finding {
+    /// `status` applies unless it is withdrawn, or would be without an exception.
+    fn finding(&mut self, review: &Review, matched: &Match, status: Verdict) -> Finding {
         for position in &matched.subjects {
             self.impact.unmatched.remove(position);
         }
-        finding(review, matched)
+        let artifact = &review.artifact;
+        // What an SBOM describes is another identity of the artifact.
+        let component = (artifact.kind == Kind::Component && !artifact.is_sbom_subject()).then(|| {
+            let url = artifact.aliases.iter().find(|alias| matches!(alias, Identity::Package(_)));
+            url.map_or_else(|| artifact.name.clone(), Identity::to_string)
+        });
+        let is_own =
+            |identity: &&Identity| component.is_none() && **identity == Identity::Digest(artifact.sha256);
+        let matched_as = matched.identity.as_ref().filter(|it| !is_own(it)).map(Identity::to_string);
+        let withdrawal = self.gate.withdrawal(review);
+        let is_exempt = withdrawal.is_none() && review.advisories.iter().any(|it| it.exception.is_some());
+        let records = review.withdrawn_records().map(|it| of_record(review, it));
+        Finding {
+            matched_as: matched_as.filter(|it| Some(it) != component.as_ref()),
+            component,
+            path: Vec::new(),
+            listed_in: None,
+            status: if is_exempt { "exempt" } else { withdrawal.unwrap_or(status).word() },
+            stopped: withdrawal.is_some(),
+            incomparable: matched.is_incomparable,
+            causes: records.chain(review.advisories.iter().map(of_range)).collect(),
+        }
     }
 
     pub(super) fn finish(self, survey: &Survey) -> Impact {
         let Self { mut impact, searched, with_sbom, .. } = self;
-        let is_package = |kind: &str| matches!(Kind::from_word(kind), Some(Kind::Package | Kind::Component));
-        let can_have_sbom = |it: &Summary| {
-            it.was_notarized && it.status.is_some() && !it.kind.as_deref().is_some_and(is_package)
-        };
+        let can_have_sbom =
+            |it: &Summary| it.was_notarized && it.is_present && !it.kind.as_deref().is_some_and(is_package);
         impact.without_sbom =
             survey.records.iter().filter(|(key, it)| can_have_sbom(it) && !with_sbom.contains(key)).count();
         impact.searched = searched.len();
@@ -148,36 +171,13 @@ impl<'a> Tally<'a> {
     }
 }
 
-pub(super) fn document_name(prefix: &str, sha256: &str) -> String {
-    format!("{prefix}/{sha256}")
+/// Whether a record of this kind stands for the name of a package, and not for something that was built.
+pub(crate) fn is_package(kind: &str) -> bool {
+    matches!(Kind::from_word(kind), Some(Kind::Package | Kind::Component))
 }
 
-fn finding(review: &Review, matched: &Match) -> Finding {
-    let artifact = &review.artifact;
-    // What an SBOM describes is another identity of the artifact.
-    let component = (artifact.kind == Kind::Component && !artifact.is_sbom_subject()).then(|| {
-        let url = artifact.aliases.iter().find(|alias| matches!(alias, Identity::Package(_)));
-        url.map_or_else(|| artifact.name.clone(), Identity::to_string)
-    });
-    let is_own =
-        |identity: &&Identity| component.is_none() && **identity == Identity::Digest(artifact.sha256);
-    let matched_as = matched.identity.as_ref().filter(|it| !is_own(it)).map(Identity::to_string);
-    let verdict = review.decisive().verdict;
-    let is_exempt = !verdict.is_withdrawn() && review.advisories.iter().any(|it| it.exception.is_some());
-    Finding {
-        matched_as: matched_as.filter(|it| Some(it) != component.as_ref()),
-        component,
-        path: Vec::new(),
-        listed_in: None,
-        status: if is_exempt { "exempt" } else { verdict.word() },
-        stopped: verdict.is_withdrawn(),
-        incomparable: matched.is_incomparable,
-        causes: review
-            .withdrawn_records()
-            .map(|it| of_record(review, it))
-            .chain(review.advisories.iter().map(of_range))
-            .collect(),
-    }
+fn attested_subject(document: &Document) -> Option<&str> {
+    document.key.strip_prefix(ATTESTATION.prefix())?.split('/').next()
 }
 
 fn of_record(review: &Review, assessment: &Assessment) -> Cause {

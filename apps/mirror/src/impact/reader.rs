@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use quorate_client::{LogIndex, Revision};
+use quorate_client::{Authority, LogIndex, Mark, Revision};
 use quorate_core::seal::is_amendment;
 use quorate_keys::registry::{ATTESTATION, DIGEST_ALIAS};
-use quorate_notary::StoredFile;
-use quorate_notary::rule::{Content, Facts, FileContent, Needs, ParsedFile, Write};
+use quorate_notary::rule::{Content, Facts, Write};
 use quorate_time::clock;
 
 use crate::cell::Cell;
@@ -23,13 +22,6 @@ pub(super) struct Histories<'a> {
     pub(super) database: &'a mut Database,
     /// The time by which values expire. They do so without another block, so it is the present unless the last block is later.
     time: String,
-}
-
-/// What the rule needs besides histories.
-pub(super) struct Documents<'a> {
-    /// The keys of the index of attestations, by subject.
-    pub(super) attestations: &'a BTreeMap<String, Vec<String>>,
-    pub(super) content: &'a dyn Fn(&StoredFile) -> FileContent,
 }
 
 impl<'a> Histories<'a> {
@@ -49,12 +41,40 @@ impl<'a> Histories<'a> {
         parameters: &[Cell],
         mut visit: impl FnMut(String, Write),
     ) -> Result<(), Error> {
+        let visit = |key, write, _| {
+            visit(key, write);
+            Some(())
+        };
+        self.scan_with("NULL", condition, parameters, visit).await
+    }
+
+    /// Like [`Self::scan`], and also passes whether the author of each write could approve artifacts.
+    pub(super) async fn scan_with_authority(
+        &mut self,
+        condition: &str,
+        mut visit: impl FnMut(String, Write, bool),
+    ) -> Result<(), Error> {
+        let salt = "(SELECT meta_salt FROM log WHERE log.ledger = operations.ledger AND log.log_index = operations.log_index)";
+        let visit = |key, write, salt| unmarked(&salt).map(|it| visit(key, write, it >= Authority::Approve));
+        self.scan_with(salt, condition, &[], visit).await
+    }
+
+    /// `visit` also gets the value of the expression `extra`, and returns `None` if that is invalid.
+    async fn scan_with(
+        &mut self,
+        extra: &str,
+        condition: &str,
+        parameters: &[Cell],
+        mut visit: impl FnMut(String, Write, Cell) -> Option<()>,
+    ) -> Result<(), Error> {
         let select = format!(
-            "SELECT log_index, {HISTORY_COLUMNS} FROM operations WHERE {condition} AND operation <> 'erase' ORDER BY key, revision"
+            "SELECT log_index, {HISTORY_COLUMNS}, {extra} FROM operations WHERE {condition} AND operation <> 'erase' ORDER BY key, revision"
         );
-        let incomplete = || Error::Modified("a row of the table operations is incomplete".to_owned());
-        let mut each =
-            |row| write(row, &self.time).map(|(key, write)| visit(key, write)).ok_or_else(incomplete);
+        let mut each = |mut row: Row| {
+            let extra = row.pop().unwrap_or_default();
+            let visited = write(row, &self.time).and_then(|(key, write)| visit(key, write, extra));
+            visited.ok_or_else(|| incomplete("operations"))
+        };
         self.database.for_each(&select, parameters, &mut each).await
     }
 
@@ -100,33 +120,38 @@ impl<'a> Histories<'a> {
         Ok(())
     }
 
-    pub(super) async fn complete<T>(
+    /// Returns their authors. A transaction that the copy lacks is an error, because a default would give its puts an authority.
+    pub(super) async fn add_transactions(
         &mut self,
         facts: &mut Facts,
-        documents: &Documents<'_>,
-        conclude: impl Fn(&Facts) -> Result<T, Needs>,
-    ) -> Result<T, Error> {
-        loop {
-            let Needs { keys, subjects, files, .. } = match conclude(facts) {
-                Ok(result) => return Ok(result),
-                Err(needs) => needs,
+        indexes: BTreeSet<LogIndex>,
+    ) -> Result<BTreeMap<LogIndex, Option<String>>, Error> {
+        let mut authors = BTreeMap::new();
+        for indexes in Vec::from_iter(indexes).chunks(KEYS_PER_QUERY) {
+            let list = indexes.iter().map(|index| index.get().to_string()).collect::<Vec<_>>().join(",");
+            let query = format!("SELECT log_index, author, meta_salt FROM log WHERE log_index IN ({list})");
+            let parse = |row: &Row| {
+                let (index, author) = (LogIndex::new(row[0].as_u64()?), row[1].as_str().map(str::to_owned));
+                Some((index, (author, unmarked(&row[2])?)))
             };
-            self.add(facts, keys).await?;
-            subjects.iter().for_each(|subject| documents.add_attestations(facts, subject));
-            files.into_iter().for_each(|file| documents.add_file(facts, file));
+            let mut found: BTreeMap<_, _> =
+                self.database.rows(&query, &[]).await?.iter().filter_map(parse).collect();
+            for index in indexes {
+                let (author, authority) = found.remove(index).ok_or_else(|| incomplete("log"))?;
+                facts.add_transaction(*index, author.clone(), authority);
+                authors.insert(*index, author);
+            }
         }
+        Ok(authors)
     }
 }
 
-impl Documents<'_> {
-    pub(super) fn add_attestations(&self, facts: &mut Facts, subject: &str) {
-        facts.add_attestations(subject, self.attestations.get(subject).into_iter().flatten());
-    }
+fn incomplete(table: &str) -> Error {
+    Error::Modified(format!("a row of the table {table} is missing or incomplete"))
+}
 
-    pub(super) fn add_file(&self, facts: &mut Facts, file: StoredFile) {
-        let content = (self.content)(&file);
-        facts.add_file(ParsedFile::from_index(file, content));
-    }
+fn unmarked(meta_salt: &Cell) -> Option<Authority> {
+    Some(Authority::of_unmarked(&meta_salt.as_bytes()?.try_into().ok()?))
 }
 
 /// The condition for a prefix of the registry, which ends with a slash. `0` is the next character.
@@ -143,6 +168,7 @@ fn write(row: Row, now: &str) -> Option<(String, Write)> {
         None => Content::Put {
             value: Bytes::copy_from_slice(text.as_bytes().or_else(|| bytes.as_bytes())?),
             is_amendment: attributes.as_bytes().is_some_and(is_amendment),
+            authority: attributes.as_bytes().and_then(Mark::of).map(Mark::authority),
             has_lapsed: expires_at.as_str().is_some_and(|end| superseded_at != Cell::Null || end <= now),
         },
     };

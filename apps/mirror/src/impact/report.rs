@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
+use quorate_notary::rule::Concern;
 use serde::{Serialize, Serializer};
 
 /// What some subjects affect, as of the checkpoint of the [`Snapshot`](crate::Snapshot).
@@ -21,12 +22,14 @@ pub struct Impact {
     /// The number of notarized artifacts that have no SBOM, other than packages. Nothing is known about what they contain.
     #[serde(serialize_with = "decimal")]
     pub without_sbom: usize,
+    /// Whether the cluster was restored and no administrator has accepted that. Every artifact is then refused, listed or not.
+    pub awaits_acceptance: bool,
     /// The positions of the subjects that affect nothing.
     #[serde(skip)]
     pub unmatched: BTreeSet<usize>,
 }
 
-/// An artifact that is a subject, or contains one.
+/// An artifact that is a subject, or contains one at any depth.
 #[derive(Debug, Clone, Serialize)]
 #[non_exhaustive]
 pub struct Affected {
@@ -36,14 +39,19 @@ pub struct Affected {
     pub digest: String,
     /// The kind in its record.
     pub kind: Option<String>,
-    /// The status in its own record, unless that was removed.
-    pub status: Option<&'static str>,
-    /// Whether any of the findings stops it.
+    /// Its verdict under the default policy, for whatever reason.
+    pub status: &'static str,
+    /// Whether that policy refuses it.
     pub stopped: bool,
+    /// The most severe reason for that.
+    pub reason: Option<String>,
     /// Its other SHA-256 digests in hex, such as those of an image's manifests and indexes.
     pub other_digests: Vec<String>,
-    /// At least one. A component has one for each SBOM that lists it.
+    /// A component has one for each SBOM that lists it. It is empty if the artifact is listed only for an unreadable document.
     pub findings: Vec<Finding>,
+    /// All of its untrusted components and unreadable documents, whether or not they are subjects.
+    #[serde(skip)]
+    pub concerns: Vec<Concern>,
 }
 
 /// One way in which an artifact is affected.
@@ -54,14 +62,14 @@ pub struct Finding {
     pub component: Option<String>,
     /// The identity that matched, unless it is `component`: a source package, a digest or a stored alias.
     pub matched_as: Option<String>,
-    /// The components through which the artifact contains it, outermost first. It is empty for a direct dependency, and if the
-    /// SBOM states no relationships.
+    /// The components through which the artifact contains it, outermost first. These are the components whose SBOMs
+    /// lead to the one that lists it, followed by the relationships that this SBOM states.
     pub path: Vec<String>,
     /// The SBOM that lists the component.
     pub listed_in: Option<ListedIn>,
     /// The verdict for the component within this artifact, or `exempt` if only an exception keeps it from being withdrawn.
     pub status: &'static str,
-    /// Whether that verdict is `untrusted`, `invalid` or `unsupported`, all of which the default gate policy refuses.
+    /// Whether it is withdrawn itself, so that the default policy refuses the artifact for it.
     pub stopped: bool,
     /// Whether it matches only because its version is missing or cannot be compared.
     pub incomparable: bool,
@@ -75,7 +83,8 @@ pub struct Finding {
 pub struct ListedIn {
     /// `sbom/SHA256` or `attestation-document/SHA256`.
     pub document: String,
-    /// The digest in hex for which the document was stored. An attestation names an image by its manifest or index.
+    /// The digest in hex for which the document was stored, which is that of a component if the SBOM is nested.
+    /// An attestation names an image by its manifest or index.
     pub subject: String,
     /// The transaction that linked the document to that digest.
     #[serde(serialize_with = "decimal")]
@@ -113,7 +122,7 @@ pub struct Exemption {
     pub index: u64,
 }
 
-/// A document of an artifact that could not be searched.
+/// A document of an artifact, or of one of its components, that could not be searched.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[non_exhaustive]
 pub struct Unreadable {

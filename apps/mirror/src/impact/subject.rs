@@ -162,12 +162,6 @@ impl<'a> Selection<'a> {
         self.by_term.keys().copied()
     }
 
-    /// Whether any range in the ledger may matter. The index from an advisory to its packages is not complete, because a builder
-    /// cannot write it.
-    pub(super) fn needs_ranges(&self) -> bool {
-        self.subjects.is_empty() || !self.by_advisory.is_empty()
-    }
-
     /// Describes the first certain match, or else an incomparable one.
     pub(super) fn find(&self, Profile { review, identities, .. }: &Profile) -> Option<Match> {
         let (mut found, mut subjects) = (Vec::new(), Vec::new());

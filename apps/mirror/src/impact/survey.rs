@@ -9,7 +9,7 @@ use quorate_keys::registry::{
     ATTESTATION, ATTESTATION_DOCUMENT, DIGEST_ALIAS, EXCEPTION, NAME_ALIAS, RETRACTIONS, SBOM,
 };
 use quorate_notary::rule::{Content, Retraction, Retractions, Slot, Write};
-use quorate_notary::{Artifact, Identity, Kind, Package, Record, Status};
+use quorate_notary::{Artifact, Identity, Kind, Package, RECORD_RANGES, Record, Status};
 use serde::Deserialize;
 
 use super::reader::{Histories, has_prefix};
@@ -17,10 +17,6 @@ use crate::documents::document_of;
 use crate::error::Error;
 use crate::index::Term;
 use crate::schema::IS_ABOUT_ARTIFACT;
-
-/// The ranges that hold the keys of records. They leave out `attestation/` and `events/`, which can be large.
-const RECORD_RANGES: [(&str, &str); 7] =
-    [("0", ":"), ("a0", "ag"), ("b0", "bg"), ("c0", "cg"), ("d0", "dg"), ("e0", "eg"), ("f0", "fg")];
 
 #[derive(Default)]
 pub(super) struct Survey {
@@ -31,6 +27,8 @@ pub(super) struct Survey {
     pub(super) suspects: BTreeSet<Term>,
     /// The terms of the keys that name a document, or may have named one before they were erased.
     pub(super) documented: BTreeSet<Term>,
+    /// The keys of the records that may be withdrawn.
+    pub(super) withdrawals: Vec<Hash>,
     /// The digests for which an exception was ever granted.
     pub(super) exempted: BTreeSet<Hash>,
     /// The documents of which a part has expired.
@@ -46,10 +44,13 @@ pub(super) struct Survey {
 pub(super) struct Summary {
     pub(super) name: Option<String>,
     pub(super) kind: Option<String>,
-    /// `None` if the last write is not a record.
-    pub(super) status: Option<Status>,
-    /// Whether it was ever trusted, or may have been. The untrust of a package has a record too, but is not an artifact.
+    /// Whether the last write that counts is a record.
+    pub(super) is_present: bool,
+    /// Whether it was ever trusted, or may have been. The untrust of a package has a record too, but is not an artifact. Neither is
+    /// the value of a principal that may not approve.
     pub(super) was_notarized: bool,
+    /// The digests of a file under other algorithms, in hex.
+    pub(super) other_digests: BTreeSet<String>,
     /// The digests and packages that its records state.
     links: Vec<Identity>,
 }
@@ -73,10 +74,14 @@ impl Survey {
         for (from, to) in RECORD_RANGES {
             let condition =
                 format!("key >= '{from}' AND key < '{to}' AND length(key) = 64 AND {IS_ABOUT_ARTIFACT}");
-            histories
-                .scan(&condition, &[], |key, write| survey.add_record(&key, &write, &retractions))
-                .await?;
+            let add = |key: String, write: Write, may_approve| {
+                if !retractions.covers(write.index) {
+                    survey.add_record(&key, &write, may_approve);
+                }
+            };
+            histories.scan_with_authority(&condition, add).await?;
         }
+        survey.withdrawals.dedup();
         // A retraction that cannot be read makes every trusted record invalid.
         let is_readable =
             |write: &Write| write.value().is_some_and(|it| serde_json::from_slice::<Retraction>(it).is_ok());
@@ -88,6 +93,7 @@ impl Survey {
             histories.scan(&condition, &[], |key, write| survey.add_aliases(&key, &write)).await?;
         }
         histories.keys(ATTESTATION.prefix(), |key| survey.add_attestation(key)).await?;
+        survey.connect_records();
         let artifact =
             |key: &str| Hash::from_hex(key.strip_prefix(EXCEPTION.prefix())?.split('/').next()?).ok();
         histories.keys(EXCEPTION.prefix(), |key| survey.exempted.extend(artifact(key))).await?;
@@ -126,26 +132,44 @@ impl Survey {
         links.filter_map(|link| if let Identity::Package(package) = link { Some(package) } else { None })
     }
 
-    fn add_record(&mut self, key: &str, write: &Write, retractions: &Retractions) {
-        let Some(Slot::Record(digest)) = Slot::parse(key).filter(|_| !retractions.covers(write.index)) else {
-            return;
-        };
+    fn add_record(&mut self, key: &str, write: &Write, may_approve: bool) {
+        let Some(Slot::Record(digest)) = Slot::parse(key) else { return };
         let (own, summary) = (Term::of_hash(digest), self.records.entry(digest).or_default());
         let record = write.value().and_then(|value| Record::read(key.as_bytes(), value));
-        let has_lapsed = matches!(write.content, Content::Put { has_lapsed: true, .. });
-        summary.status = record.as_ref().filter(|_| !has_lapsed).map(|record| record.status);
         let is_erased = matches!(write.content, Content::Erased { .. });
         let is_trusted = record.as_ref().is_some_and(|record| record.status == Status::Trusted);
-        summary.was_notarized |= is_trusted || is_erased;
+        let is_withdrawal = record.is_some() && !is_trusted;
+        if may_approve || is_withdrawal || write.value().is_none() {
+            summary.is_present =
+                record.is_some() && !matches!(write.content, Content::Put { has_lapsed: true, .. });
+        }
+        summary.was_notarized |= may_approve && (is_trusted || is_erased);
         self.suspects.extend((!is_trusted && write.content != Content::Delete).then_some(own));
+        self.withdrawals.extend((is_withdrawal || is_erased).then_some(digest));
         self.documented
             .extend((is_erased || record.as_ref().is_some_and(|it| !it.sboms().is_empty())).then_some(own));
         let Some(record) = record else { return };
         let links: Vec<_> =
             record.identities().into_iter().filter(|link| !summary.links.contains(link)).collect();
         summary.links.extend(links.iter().cloned());
-        (summary.name, summary.kind) = (Some(record.name), Some(record.kind));
+        summary.other_digests.extend(record.other_digests().cloned());
+        if may_approve {
+            (summary.name, summary.kind) = (Some(record.name), Some(record.kind));
+        }
         self.link(own, &links);
+    }
+
+    /// Adds the connections that no alias entry has to state.
+    fn connect_records(&mut self) {
+        let is_attested =
+            |it: &Summary| it.other_digests.iter().any(|hex| self.attestations.contains_key(hex));
+        let attested = self.records.iter().filter(|(_, summary)| is_attested(summary));
+        self.documented.extend(attested.map(|(key, _)| Term::of_hash(*key)));
+        // The oldest releases wrote a withdrawal without the entries that lead to it from its other names.
+        for key in &self.withdrawals {
+            let names = self.records[key].links.iter().flat_map(Term::of);
+            self.listed_by.entry(Term::of_hash(*key)).or_default().extend(names);
+        }
     }
 
     fn add_aliases(&mut self, key: &str, write: &Write) {

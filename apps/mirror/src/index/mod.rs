@@ -10,6 +10,6 @@ mod outline;
 mod store;
 mod term;
 
-pub(crate) use outline::{DocumentKind, Indexed, Outline};
+pub(crate) use outline::{DocumentKind, Indexed, Outline, Outlines};
 pub(crate) use store::{Audit, Writer, components, is_current, outlines, reset};
 pub(crate) use term::Term;

@@ -9,7 +9,9 @@ use quorate_notary::{Artifact, Dependencies, Identity, Kind, Sbom, SbomError, St
 
 use super::term::Term;
 use crate::cell::Cell;
+use crate::error::Error;
 use crate::rows::Row;
+use crate::schema::OUTLINES;
 
 /// An entry of an outline is the id of a component, and one more than the position of its parent among the ancestors.
 const ENTRY_BYTES: usize = Hash::LEN + 4;
@@ -23,7 +25,7 @@ type Ancestors = Vec<(String, Option<usize>)>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DocumentKind {
     Sbom = 0,
-    /// An attestation of another type. It has components if it can be read as an SBOM nevertheless.
+    /// An attestation that contains no SBOM.
     Other = 1,
     Unparsable = 2,
 }
@@ -39,9 +41,20 @@ pub(crate) struct Indexed {
 pub(crate) struct Outline {
     pub(crate) kind: DocumentKind,
     pub(crate) size: usize,
-    pub(crate) has_components: bool,
-    /// The id of each component, and the path to it.
-    pub(crate) listed: Vec<(Hash, Vec<String>)>,
+    pub(crate) listed: Vec<Entry>,
+    /// The [`Ancestors`] in JSON, if any entry has a parent.
+    ancestors: String,
+}
+
+/// By the name of the document.
+pub(crate) type Outlines = BTreeMap<String, Outline>;
+
+/// A component in an outline.
+pub(crate) struct Entry {
+    pub(crate) id: Hash,
+    parent: Option<usize>,
+    /// The components that lead to it, after [`Outline::read_paths`].
+    pub(crate) path: Vec<String>,
 }
 
 impl Indexed {
@@ -51,13 +64,10 @@ impl Indexed {
         bytes: &[u8],
         sbom: Result<Sbom, SbomError>,
     ) -> Self {
-        let mut sbom = Some(sbom);
-        let content = FileContent::of(file, bytes, || sbom.take().unwrap_or_else(|| Sbom::parse(bytes)));
-        let unused = || sbom.and_then(Result::ok).map(|sbom| sbom.components).unwrap_or_default();
-        let (kind, artifacts) = match content {
+        let (kind, artifacts) = match FileContent::of(file, bytes, || sbom) {
             FileContent::Sbom { components, .. } => (DocumentKind::Sbom, components),
-            FileContent::Other(_) => (DocumentKind::Other, unused()),
-            FileContent::Unparsable(_) | FileContent::Changed => (DocumentKind::Unparsable, unused()),
+            FileContent::Other(_) => (DocumentKind::Other, Vec::new()),
+            FileContent::Unparsable(_) | FileContent::Changed => (DocumentKind::Unparsable, Vec::new()),
         };
         let dependencies =
             if artifacts.is_empty() { Dependencies::default() } else { Dependencies::read(bytes) };
@@ -106,15 +116,28 @@ impl Outline {
         let [document, kind, size, entries, ancestors] = row else { return None };
         let kinds = [DocumentKind::Sbom, DocumentKind::Other, DocumentKind::Unparsable];
         let kind = kinds.into_iter().find(|it| *kind == Cell::Integer(*it as i64))?;
-        let entries = entries.as_bytes()?;
-        let wanted: Vec<_> = read_entries(entries).filter(|(id, _)| is_wanted(id)).collect();
-        let has_paths = wanted.iter().any(|(_, parent)| parent.is_some());
-        let ancestors =
-            if has_paths { serde_json::from_str(ancestors.as_str()?).ok()? } else { Ancestors::new() };
-        let listed = wanted.into_iter().map(|(id, parent)| (id, path(&ancestors, parent))).collect();
+        let wanted = read_entries(entries.as_bytes()?).filter(|(id, _)| is_wanted(id));
+        let listed: Vec<_> = wanted.map(|(id, parent)| Entry { id, parent, path: Vec::new() }).collect();
+        let has_paths = listed.iter().any(|entry| entry.parent.is_some());
+        let ancestors = if has_paths { ancestors.as_str()?.to_owned() } else { String::new() };
         let size = usize::try_from(size.as_u64()?).ok()?;
-        Some((document.as_str()?, Self { kind, size, has_components: !entries.is_empty(), listed }))
+        Some((document.as_str()?, Self { kind, size, listed, ancestors }))
     }
+
+    /// Fills in the paths of some components.
+    pub(crate) fn read_paths(&mut self, is_wanted: impl Fn(&Hash) -> bool) -> Result<(), Error> {
+        let mut wanted =
+            self.listed.iter_mut().filter(|it| it.parent.is_some() && is_wanted(&it.id)).peekable();
+        if wanted.peek().is_some() {
+            let ancestors = serde_json::from_str(&self.ancestors).map_err(|_| changed(OUTLINES.name))?;
+            wanted.for_each(|entry| entry.path = path(&ancestors, entry.parent));
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn changed(table: &str) -> Error {
+    Error::Modified(format!("a row of {table} was changed, added or removed"))
 }
 
 pub(super) fn read_entries(entries: &[u8]) -> impl Iterator<Item = (Hash, Option<usize>)> {

@@ -6,7 +6,7 @@ use quorate_client::{Hash, TreeSize};
 use quorate_core::hash::sha256;
 use quorate_notary::Artifact;
 
-use super::outline::{Indexed, Outline, read_definition, read_entries, terms};
+use super::outline::{Indexed, Outline, Outlines, changed, read_definition, read_entries, terms};
 use super::term::Term;
 use crate::cell::Cell;
 use crate::database::Database;
@@ -15,7 +15,7 @@ use crate::rows::Row;
 use crate::schema::{IDENTITIES, INDEX_STATUS, INDEX_TABLES, OUTLINES, TERMS};
 
 /// It must change with anything that changes a row of the index, such as a parser that finds more aliases.
-const INDEX_FORMAT: i64 = 1;
+const INDEX_FORMAT: i64 = 2;
 /// Beyond this number of components, an update forgets which ones it has written. Writing one again only takes time.
 const MAX_REMEMBERED: usize = 500_000;
 const TERMS_PER_QUERY: usize = 2_000;
@@ -134,7 +134,7 @@ pub(crate) async fn components(
 pub(crate) async fn outlines(
     database: &mut Database,
     is_wanted: impl Fn(&Hash) -> bool,
-) -> Result<BTreeMap<String, Outline>, Error> {
+) -> Result<Outlines, Error> {
     let mut all = BTreeMap::new();
     let mut add = |row: Row| {
         let (document, outline) = Outline::read(&row, &is_wanted).ok_or_else(|| changed(OUTLINES.name))?;
@@ -192,10 +192,6 @@ impl Audit {
             .find(|(_, is_complete)| !is_complete)
             .map_or(Ok(()), |(table, _)| Err(changed(table)))
     }
-}
-
-fn changed(table: &str) -> Error {
-    Error::Modified(format!("a row of {table} was changed, added or removed"))
 }
 
 fn blob(id: Hash) -> Cell {

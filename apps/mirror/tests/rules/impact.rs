@@ -1,6 +1,6 @@
 //! An impact query agrees with the verdicts that are read from the cluster.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fs;
 
 use quorate_client::{Micros, PutOptions, Revision, Transaction};
@@ -8,6 +8,7 @@ use quorate_core::hash::sha256;
 use quorate_mirror::{Cell, Impact, Subject};
 use quorate_notary::{Artifact, Artifacts, Claim, NotarizeOptions, Notary, Record, Source};
 use quorate_time::clock;
+use quorate_verdict::{Enforcement, GatePolicy, Support, evaluate};
 use rusqlite::Connection;
 use serde_json::{Value, json};
 
@@ -15,23 +16,23 @@ use crate::sample::Sample;
 
 const FILE: &str = "1111111111111111111111111111111111111111111111111111111111111111";
 
-fn sbom(components: &[&str]) -> Value {
+pub(crate) fn sbom(components: &[&str]) -> Value {
     let components: Vec<_> = components.iter().map(|url| json!({"purl": url})).collect();
     json!({"bomFormat": "CycloneDX", "components": components})
 }
 
 impl Sample {
-    fn notary(&self) -> Notary {
+    pub(crate) fn notary(&self) -> Notary {
         Notary::new(self.ledger.clone())
     }
 
-    async fn hash(&self, name: &str) -> Artifacts {
+    pub(crate) async fn hash(&self, name: &str) -> Artifacts {
         let source =
             if name.contains(':') { Source::parse(name).unwrap() } else { Source::Path(self.path(name)) };
         Artifacts::hash([source]).await.unwrap()
     }
 
-    async fn build(&self, name: &str, sbom: Option<Value>) -> Artifact {
+    pub(crate) async fn build(&self, name: &str, sbom: Option<Value>) -> Artifact {
         fs::write(self.path(name), name).unwrap();
         let sbom = sbom
             .map(|sbom| fs::write(self.path("sbom"), sbom.to_string()).map(|()| self.path("sbom")).unwrap());
@@ -41,7 +42,7 @@ impl Sample {
         artifact
     }
 
-    async fn untrust(&self, subject: &str, advisory: Option<&str>) {
+    pub(crate) async fn untrust(&self, subject: &str, advisory: Option<&str>) {
         let attributes = Vec::from_iter(advisory.map(|id| (Record::ADVISORY.to_owned(), id.to_owned())));
         self.notary()
             .untrust(&self.hash(subject).await, &Claim { attributes, ..Claim::default() })
@@ -49,26 +50,26 @@ impl Sample {
             .unwrap();
     }
 
-    async fn impact(&self, subjects: &[&str]) -> Impact {
+    pub(crate) async fn impact(&self, subjects: &[&str]) -> Impact {
         let subjects: Vec<_> = subjects.iter().map(|it| Subject::parse(it).unwrap()).collect();
         self.snapshot("copy.db").await.impact(&subjects).await.unwrap()
     }
 
-    /// Checks that exactly these artifacts are stopped, according to both the copy and the cluster.
-    async fn assert_stopped(&self, all: &[Artifact], expected: &str) -> Impact {
+    /// Checks that exactly these artifacts are stopped, with the same statuses according to both the copy and the cluster.
+    pub(crate) async fn assert_stopped(&self, all: &[Artifact], expected: &str) -> Impact {
         let impact = self.impact(&[]).await;
-        let stopped = impact.artifacts.iter().filter(|it| it.stopped).map(|it| &it.name);
-        let listed: BTreeSet<_> =
-            stopped.chain(impact.unreadable.iter().map(|it| &it.name)).flatten().cloned().collect();
+        let stopped = impact.artifacts.iter().filter(|it| it.stopped);
+        let listed: BTreeMap<_, _> = stopped.map(|it| (it.name.clone().unwrap(), it.status)).collect();
         let profiles = self.notary().examine(all).await.unwrap();
-        let refused = profiles.iter().filter(|it| it.review.is_untrusted() || !it.concerns().is_empty());
-        assert_eq!(listed, refused.map(|it| it.review.artifact.name.clone()).collect());
-        assert_eq!(Vec::from_iter(listed).join(" "), expected);
+        let decisions = profiles.iter().map(|it| evaluate(&GatePolicy::default(), it, &Support::default()));
+        let refused = decisions.filter(|it| !it.passes(Enforcement::Enforce));
+        assert_eq!(listed, refused.map(|it| (it.name.clone(), it.verdict().word())).collect());
+        assert_eq!(Vec::from_iter(listed.into_keys()).join(" "), expected);
         impact
     }
 }
 
-fn names(impact: &Impact) -> String {
+pub(crate) fn names(impact: &Impact) -> String {
     impact.artifacts.iter().map(|it| it.name.as_deref().unwrap_or("-")).collect::<Vec<_>>().join(" ")
 }
 

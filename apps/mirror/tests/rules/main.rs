@@ -6,5 +6,6 @@ mod impact;
 mod migration;
 mod queries;
 mod sample;
+mod statuses;
 mod trails;
 mod verification;

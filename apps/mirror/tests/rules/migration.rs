@@ -1,4 +1,4 @@
-//! A copy of format 1 is verified as it is, and converted by its next update.
+//! A copy of an earlier format is verified as it is, and converted by its next update.
 
 use quorate_mirror::{Cell, Error};
 use rusqlite::Connection;
@@ -43,4 +43,28 @@ async fn a_copy_of_format_1_verifies_and_grows_into_that_of_a_trail() {
     assert!(plan.contains("by_user"), "{plan}");
     let verified = sample.open("old.db").await.verify_trail(&source).await.unwrap();
     assert_eq!((verified.coverage.ledgers.len(), verified.warnings.len()), (2, 1));
+}
+
+#[tokio::test]
+async fn a_copy_of_format_2_verifies_and_gets_columns_that_cannot_be_taken_for_a_verdict() {
+    let sample = Sample::new().await;
+    sample.snapshot("copy.db").await;
+    let old = Connection::open(sample.path("copy.db")).unwrap();
+    old.execute_batch(include_str!("../sample/format-2-views.sql")).unwrap();
+    old.execute_batch(
+        "CREATE VIEW mine AS SELECT kind FROM artifacts; CREATE VIEW stale AS SELECT status FROM artifacts",
+    )
+    .unwrap();
+    sample.open("copy.db").await.verify(&sample.ledger).await.unwrap();
+
+    let snapshot = sample.snapshot("copy.db").await;
+    assert_eq!(snapshot.updated.operations, 0);
+    let query = "SELECT kind || ' ' || artifact_recorded_status FROM mine, components";
+    assert_eq!(result(&snapshot, query), Cell::Text("file trusted".to_owned()));
+    let stale = snapshot.query("SELECT * FROM stale", &[], |_, rows| rows.count());
+    assert!(
+        matches!(&stale, Err(Error::Statement(why)) if why.contains("no such column: status")),
+        "{stale:?}"
+    );
+    sample.open("copy.db").await.verify(&sample.ledger).await.unwrap();
 }

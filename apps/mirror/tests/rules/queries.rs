@@ -82,7 +82,7 @@ async fn a_package_is_found_in_any_spelling_until_its_sbom_is_erased() {
         let uses = search(package).await;
         assert_eq!((uses.found.len(), uses.searched, uses.unreadable.len()), (found, 1, 0), "{package}");
     }
-    let document = search("six").await.found.remove(0).document;
+    let document = search("six").await.found.remove(0).document.unwrap();
     sample.commit(Transaction::new().erase(format!("{document}/0"), Revision::FIRST)).await;
     let uses = search("six").await;
     assert_eq!((uses.found, uses.unreadable), (vec![], vec![document]));

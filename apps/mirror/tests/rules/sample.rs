@@ -64,7 +64,7 @@ impl Sample {
     pub(crate) async fn notarize_with_sbom(&self) {
         fs::write(self.path("app"), "app\n").unwrap();
         let artifacts = Artifacts::hash([Source::Path(self.path("app"))]).await.unwrap();
-        let sbom = Path::new(env!("CARGO_MANIFEST_DIR")).join("../notary/tests/sboms/app.cdx.json");
+        let sbom = Path::new(env!("CARGO_MANIFEST_DIR")).join("../verdict/tests/sboms/app.cdx.json");
         let options = NotarizeOptions { sbom: Some(sbom), ..NotarizeOptions::default() };
         Notary::new(self.ledger.clone()).notarize(&artifacts, &options).await.unwrap();
     }
