@@ -113,7 +113,7 @@ fn every_command_mentions_an_untrusted_component(Scene { builder, notary, .. }: 
     assert_eq!(document["artifacts"][0]["concerns"][0]["component"], "pkg:npm/right@1");
     assert_eq!(document["artifacts"][1].get("concerns"), None);
 
-    assert_contains(&run(builder, 0, "quorate where-used right").stdout, &["but has an untrusted component"]);
+    assert_contains(&run(builder, 0, "quorate where-used right").stdout, &["untrusted  pkg:npm/right@1"]);
     let document = run(builder, 0, "quorate inspect app -o json").document();
     assert_eq!(document["sboms"].as_array().unwrap().len(), 2);
     assert_contains(&run(builder, 0, "quorate inspect app").stdout, &[concern]);
