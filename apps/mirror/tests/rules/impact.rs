@@ -36,10 +36,13 @@ impl Sample {
         fs::write(self.path(name), name).unwrap();
         let sbom = sbom
             .map(|sbom| fs::write(self.path("sbom"), sbom.to_string()).map(|()| self.path("sbom")).unwrap());
-        let artifact = Artifact { name: name.to_owned(), ..self.hash(name).await.all()[0].clone() };
         let options = NotarizeOptions { sbom, ..NotarizeOptions::default() };
-        self.notary().notarize(&vec![artifact.clone()].into(), &options).await.unwrap();
-        artifact
+        self.notary().notarize(&self.hash(name).await, &options).await.unwrap();
+        self.digest_of(name).await
+    }
+
+    pub(crate) async fn digest_of(&self, file: &str) -> Artifact {
+        Artifact { name: file.to_owned(), ..Artifact::from_hash(self.hash(file).await.all()[0].sha256) }
     }
 
     pub(crate) async fn untrust(&self, subject: &str, advisory: Option<&str>) {
@@ -52,7 +55,12 @@ impl Sample {
 
     pub(crate) async fn impact(&self, subjects: &[&str]) -> Impact {
         let subjects: Vec<_> = subjects.iter().map(|it| Subject::parse(it).unwrap()).collect();
-        self.snapshot("copy.db").await.impact(&subjects).await.unwrap()
+        let mut impact = self.snapshot("copy.db").await.impact(&subjects).await.unwrap();
+        let names = impact.artifacts.iter_mut().map(|it| &mut it.name);
+        for name in names.chain(impact.unreadable.iter_mut().map(|it| &mut it.name)).flatten() {
+            *name = file_name(name).to_owned();
+        }
+        impact
     }
 
     /// Checks that exactly these artifacts are stopped, with the same statuses according to both the copy and the cluster.
@@ -67,6 +75,11 @@ impl Sample {
         assert_eq!(Vec::from_iter(listed.into_keys()).join(" "), expected);
         impact
     }
+}
+
+/// A record has the whole path of a temporary file.
+pub(crate) fn file_name(name: &str) -> &str {
+    name.rsplit_once('/').filter(|_| !name.starts_with("pkg:")).map_or(name, |(_, file)| file)
 }
 
 pub(crate) fn names(impact: &Impact) -> String {

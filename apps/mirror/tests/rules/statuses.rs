@@ -13,7 +13,7 @@ use rusqlite::Connection;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha512};
 
-use crate::impact::{names, sbom};
+use crate::impact::{file_name, names, sbom};
 use crate::queries::result;
 use crate::sample::Sample;
 
@@ -34,7 +34,7 @@ impl Sample {
         let query = PackageQuery::parse(package).unwrap();
         let describe = |it: Usage| {
             let path = [it.path, vec![it.component]].concat().join(" > ");
-            format!("{} {} {path}", it.name.unwrap_or_default(), it.status)
+            format!("{} {} {path}", file_name(&it.name.unwrap()), it.status)
         };
         let uses = self.snapshot("copy.db").await.where_used(&query).await.unwrap();
         uses.found.into_iter().map(describe).collect()
@@ -118,10 +118,7 @@ async fn a_lost_or_too_deep_document_of_a_component_stops_an_artifact() {
     sample
         .commit(Transaction::new().delete(format!("sbom/{}/0", sha256(&[lost.to_string().as_bytes()]))))
         .await;
-    all.push(Artifact {
-        name: MAX_DEPTH.to_string(),
-        ..sample.hash(&MAX_DEPTH.to_string()).await.all()[0].clone()
-    });
+    all.push(sample.digest_of(&MAX_DEPTH.to_string()).await);
     sample.assert_stopped(&all, &format!("{MAX_DEPTH} app lib")).await;
     let unsearched = sample.impact(&["pkg:npm/lost"]).await.unreadable;
     assert!(unsearched.iter().any(|it| it.name.as_deref() == Some("app")), "{unsearched:?}");
@@ -152,8 +149,8 @@ async fn a_package_file_is_its_package() {
         .current_dir(sample.path(""))
         .status();
     assert!(tar.unwrap().success());
-    let file = Artifact { name: "a.tgz".to_owned(), ..sample.hash("a.tgz").await.all()[0].clone() };
-    for artifacts in [vec![file.clone()].into(), sample.hash("pkg:npm/a@3.0.0").await] {
+    let file = sample.digest_of("a.tgz").await;
+    for artifacts in [sample.hash("a.tgz").await, sample.hash("pkg:npm/a@3.0.0").await] {
         sample.notary().notarize(&artifacts, &Default::default()).await.unwrap();
     }
     let listed = json!([{"name": "bundled", "hashes": [{"alg": "SHA-256", "content": file.key()}]}]);
@@ -180,7 +177,7 @@ async fn the_records_of_an_earlier_release_count_without_marks_or_alias_entries(
     let package = Artifact::from_url("pkg:pypi/F@1.0").unwrap();
     earlier.commit(record(&package, Status::Untrusted)).await;
     earlier.assert_stopped(&all, "app lib").await;
-    assert_eq!(names(&earlier.impact(&[&package.key()]).await), "app lib");
+    assert_eq!(names(&earlier.impact(&["pkg:pypi/F@1.0"]).await), "app lib");
     let recorded = "SELECT count(*) FROM artifacts WHERE recorded_status = 'trusted'";
     assert_eq!(result(&earlier.snapshot("copy.db").await, recorded), Cell::Text("2".to_owned()));
 
@@ -205,8 +202,8 @@ async fn the_value_of_an_ordinary_writer_is_not_an_artifact() {
         .map(|name| Artifact { name: name.to_owned(), ..Artifact::from_hash(sha256(&[name.as_bytes()])) });
     writer.commit(record(&forged, Status::Trusted)).await.unwrap();
     writer.commit(record(&withdrawn, Status::Untrusted)).await.unwrap();
-    let shown = "SELECT group_concat(name || ' ' || recorded_status, ', ' ORDER BY name) FROM artifacts WHERE kind <> 'package'";
-    let expected = Cell::Text("app trusted, withdrawn untrusted".to_owned());
+    let shown = "SELECT group_concat(kind || ' ' || recorded_status, ', ' ORDER BY kind) FROM artifacts WHERE kind <> 'package'";
+    let expected = Cell::Text("file trusted, hash untrusted".to_owned());
     assert_eq!(result(&sample.snapshot("copy.db").await, shown), expected);
 
     writer
