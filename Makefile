@@ -258,7 +258,7 @@ version-check:
 
 # make test-interop
 
-.PHONY: test-interop interop-stages interop-end-to-end interop-cpu-bound interop-modules deploy-test web gateway python go compat
+.PHONY: test-interop interop-stages interop-end-to-end interop-cpu-bound interop-modules deploy-test web gateway python go agreement compat
 .PHONY: go-lint python-build audit site-check reference-check operator
 test-interop:
 	@tools/list-skipped $(MAKE) interop-stages
@@ -267,7 +267,7 @@ test-interop:
 interop-stages: setup-tests build-console
 	@$(MAKE) -j interop-end-to-end background-interop-cpu-bound
 	@$(MAKE) -j2 --output-sync=target --assume-old=build-all --assume-old=build-console web gateway python go
-	@$(MAKE) --assume-old=build-all compat
+	@$(MAKE) --assume-old=build-all --assume-old=build-console agreement compat
 
 interop-end-to-end:
 	@$(MAKE) -j1 --assume-old=build-all interop-modules deploy-test
@@ -304,6 +304,10 @@ python: build-all
 
 go: build-all
 	client/go/check $(DEBUG)/quorate
+
+# Asks every interface about the same artifacts.
+agreement: build-console
+	client/python/check $(DEBUG)/quorate -k test_every_interface_agrees tests/agreement.py
 
 # It uses the Python package and the Helm that `make python` and `make gateway` have installed, if they are there.
 COMPAT = $(addprefix PYTHON=,$(wildcard $(CARGO_TARGET_DIR)/python/venv/bin/python)) tests/compat/run.sh $(DEBUG)/quorate
@@ -358,7 +362,7 @@ doc: setup
 
 # In the workspace, other crates enable features that could hide a missing one.
 lint-features:
-	cargo clippy --locked -p quorate-notary --no-default-features --features client -- -D warnings
+	cargo clippy --locked -p quorate-notary --no-default-features -- -D warnings
 
 release-test: setup-tests build-tools build-examples build-all
 	QUORATE_BIN=$(QUORATE) $(TEST) --test cluster -- --include-ignored

@@ -238,14 +238,14 @@ paths:
               required: [artifacts]
               properties:
                 artifacts: {$ref: "#/components/schemas/Artifacts"}
-                signer: {type: string, nullable: true, description: The signer that each record must claim.}
-                author: {type: string, nullable: true, description: The principal that must have written each record.}
+                signer: {type: string, nullable: true, description: "A principal that must have approved each artifact, like author."}
+                author: {type: string, nullable: true, description: A principal that must have approved each artifact.}
                 signed_by:
-                  description: The IDs of signing keys, one of which must have signed each record.
+                  description: The IDs of signing keys, one of which must have signed an approval of each artifact.
                   type: array
                   nullable: true
                   items: {type: string, pattern: "^[0-9a-fA-F]{64}$"}
-                components: {type: boolean, nullable: true, description: Also checks the components of all attached and attested SBOMs.}
+                components: {type: boolean, nullable: true, description: "Requires an SBOM and a record of each component, and lists the components."}
                 allow_unknown_components: {type: boolean, nullable: true}
                 allow_unsupported_components: {type: boolean, nullable: true}
       responses:
@@ -675,14 +675,15 @@ components:
       properties:
         name: {type: string}
         sha256: {type: string}
-        status: {type: string, enum: [trusted, untrusted, unsupported, unknown, invalid, other_signer, other_author, no_sbom]}
+        status: {type: string, enum: [trusted, untrusted, unsupported, unknown, invalid, other_author, no_sbom]}
         index: {type: string, nullable: true, description: The transaction that wrote the deciding record or range.}
         advisory: {type: string, nullable: true, description: The id of the advisory whose version range decided the status.}
         reason: {type: string}
         component_of: {type: string, nullable: true}
         concerns: {type: array, items: {$ref: "#/components/schemas/Concern"}, description: Only in the result of authenticate.}
+        refusals: {$ref: "#/components/schemas/Refusals"}
     Concern:
-      description: An untrusted component, or an SBOM or attestation that cannot be read. By default, a gate refuses the artifact for it.
+      description: An untrusted component, or an SBOM or attestation that cannot be read. The artifact is refused for it.
       type: object
       required: [component, sha256, status, description]
       properties:
@@ -698,20 +699,23 @@ components:
         name: {type: string}
         sha256: {type: string}
         ledger: {type: string}
+        status: {type: string, description: The status that authenticate would report under this policy.}
         allowed: {type: boolean, description: Always true in report mode.}
         mode: {type: string, enum: [enforce, report]}
-        refusals:
-          description: The rules that the artifact breaks, the most severe first.
-          type: array
-          items:
-            type: object
-            required: [rule, artifact, reason, next, verdict]
-            properties:
-              rule: {type: string, description: '"untrusted", or a key of the policy.'}
-              artifact: {type: string}
-              reason: {type: string}
-              next: {type: string, description: What to do about it.}
-              verdict: {type: string, enum: [unsupported, unknown, untrusted]}
+        refusals: {$ref: "#/components/schemas/Refusals"}
+    Refusals:
+      description: The rules that the artifact breaks, the most severe first.
+      type: array
+      items:
+        type: object
+        required: [rule, artifact, reason, next, verdict]
+        properties:
+          rule: {type: string, description: '"untrusted", or a key of the policy.'}
+          artifact: {type: string}
+          reason: {type: string}
+          next: {type: string, description: What to do about it.}
+          verdict: {type: string, enum: [unsupported, unknown, untrusted]}
+          advisory: {type: string, description: The id of the advisory whose version range is the cause.}
     LogEntry:
       type: object
       required: [entry, index, time, type, digest, signers]

@@ -1,9 +1,9 @@
 //! Runs gates for `authenticate --gate` and `gate`, and turns their decisions into output and an exit code.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use quorate_gate::{ConfigError, Decision, Enforcement, Error, Gate, GatePolicy, Refusal, Rule, break_glass};
-use quorate_notary::{Artifacts, Outcome};
+use quorate_notary::{Artifacts, Outcome, Requirements};
 use serde::Serialize;
 
 use crate::args::Global;
@@ -43,6 +43,7 @@ struct Row {
     name: String,
     sha256: Option<String>,
     ledger: Option<String>,
+    status: &'static str,
     allowed: bool,
     mode: &'static str,
     reused: bool,
@@ -85,10 +86,23 @@ pub(crate) fn results_directory(global: &Global) -> Option<PathBuf> {
     Some(global.settings().ok()?.trust_path().ok()?.join("gate-results"))
 }
 
+/// The policy in a file, or else the one that options stand for.
+pub(crate) fn policy(
+    global: &Global,
+    file: Option<&Path>,
+    options: &Requirements,
+) -> Result<GatePolicy, CliError> {
+    let Some(file) = file else {
+        let policy = options.policy();
+        return Ok(GatePolicy { max_age: global.max_age.unwrap_or(policy.max_age), ..policy });
+    };
+    Ok(quorate_gate::read_policy(file)?)
+}
+
 /// Refuses settings that a gate would have to ignore.
 pub(crate) fn check_settings(global: &Global, policy: &GatePolicy) -> Result<(), CliError> {
     if global.no_verify {
-        return Err(CliError::usage("a gate verifies every response", "omit --no-verify"));
+        return Err(CliError::usage("a verdict rests only on verified responses", "omit --no-verify"));
     }
     match policy.ledger().zip(global.ledger.as_deref()) {
         Some((own, given)) if own != given => Err(CliError::usage(
@@ -216,6 +230,7 @@ impl Checks {
 impl Row {
     fn new(decision: Decision, ledger: Option<String>, enforcement: Enforcement) -> Self {
         Self {
+            status: decision.verdict().word(),
             allowed: decision.passes(enforcement),
             name: decision.name,
             sha256: decision.sha256.map(|digest| digest.to_string()),
@@ -240,7 +255,7 @@ mod tests {
         let document =
             Document { allowed: true, break_glass: None, artifacts, checkpoints: &[golden::checkpoint()] };
         let expected = format!(
-            r#"{{"schema": 1,"kind": "gate","allowed": true,"break_glass": null,"artifacts": [{{"name": "a","sha256": null,"ledger": "default","allowed": true,"mode": "report","reused": false,"refusals": [{{"rule": "untrusted","artifact": "a","reason": "why","next": "what","verdict": "untrusted"}}]}}],"checkpoints": [{{{CHECKPOINT}}}]}}"#
+            r#"{{"schema": 1,"kind": "gate","allowed": true,"break_glass": null,"artifacts": [{{"name": "a","sha256": null,"ledger": "default","status": "untrusted","allowed": true,"mode": "report","reused": false,"refusals": [{{"rule": "untrusted","artifact": "a","reason": "why","next": "what","verdict": "untrusted"}}]}}],"checkpoints": [{{{CHECKPOINT}}}]}}"#
         );
         assert_eq!(compact("gate", &document), expected);
     }

@@ -37,7 +37,8 @@ const FENCES: &[Fence] = &[
 ];
 
 /// Packages without runtime, input, output, clock and randomness.
-const PURE: &[&str] = &["core/", "ledger/", "client/verifier/", "foundation/keys/", "apps/notary/versions/"];
+const PURE: &[&str] =
+    &["core/", "ledger/", "client/verifier/", "foundation/keys/", "apps/notary/versions/", "apps/verdict/"];
 
 /// Licences that a dependency may have, or offer as a choice.
 pub const LICENCES: &[&str] = &[

@@ -7,9 +7,8 @@ use std::path::Path;
 use quorate_client::files::{FileError, create_directory};
 use quorate_time::clock;
 use quorate_time::rfc3339;
+use quorate_verdict::gate::Decision;
 use serde_json::json;
-
-use crate::decision::Decision;
 
 /// The name of the log in its directory.
 pub const LOG: &str = "break-glass.jsonl";

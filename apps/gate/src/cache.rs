@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use quorate_client::{Hash, Ledger, LogIndex, ReadSet};
+use quorate_verdict::gate::Decision;
 use tokio::time::Instant;
 
-use crate::decision::Decision;
 use crate::recent_writes::RecentWrites;
 
 /// A record or an exception can also expire without a write, which this limit covers.

@@ -7,8 +7,7 @@ use quorate_client::Error as ClientError;
 use quorate_client::files::{FileError, read_text};
 use quorate_notary::Error as NotaryError;
 use quorate_sigstore::Error as SigstoreError;
-
-use crate::decision::{Refusal, Rule};
+use quorate_verdict::gate::{Refusal, Rule};
 
 /// A gate policy or a list of repositories is unreadable or invalid.
 #[derive(Debug, thiserror::Error)]
@@ -99,7 +98,10 @@ impl Error {
                 "a node sent a false response, or the trust policy is wrong; run `quorate status`"
             }
             Rule::MaxAge => "check this machine's clock, and run `quorate status`",
-            _ => "check the gate's ledger, and that its key has the role reader there",
+            _ => {
+                "check the gate's ledger, and that its key has the role reader there. A policy that accepts Sigstore signers, as an \
+                 attestation without `authors` does, needs the same for their log"
+            }
         };
         Refusal::new(self.rule(), artifact, format!("it could not be checked: {self}"), next)
     }

@@ -1,31 +1,4 @@
-//! The images that a policy exempts from its requirements, but not from withdrawals.
-//!
-//! Only admission control applies the exemption, because only there is the name of an artifact the place that it is pulled from.
-
-use quorate_sigstore::matches_wildcard;
-
-use crate::policy::{Action, Components, GatePolicy};
-
-impl GatePolicy {
-    /// Whether `exempt_images` covers a repository. It must be normalised, as in `docker.io/library/auto`.
-    pub fn exempts_repository(&self, repository: &str) -> bool {
-        self.exempt_images.iter().any(|pattern| matches_wildcard(pattern, repository))
-    }
-
-    /// The policy for exempt images. It demands nothing in their favour, and keeps every rule that speaks against them.
-    #[must_use]
-    pub fn without_requirements(&self) -> Self {
-        let mut policy = self.clone();
-        policy.unknown = Action::Allow;
-        policy.unknown_components = Action::Allow;
-        policy.approvals = None;
-        policy.attestations.clear();
-        if policy.components == Components::Require {
-            policy.components = Components::Check;
-        }
-        policy
-    }
-}
+//! Validates the patterns of the images that a policy exempts from its requirements.
 
 /// The host is literal and ends with a slash, so a wildcard cannot match another registry.
 pub(crate) fn validate(pattern: &str) -> Result<(), String> {

@@ -8,19 +8,17 @@ use std::time::{Duration, SystemTime};
 use futures::future::try_join_all;
 use quorate_client::{CertifiedCheckpoint, Client, Consistency, Hash, Ledger};
 use quorate_core::hash::sha256;
-use quorate_notary::{Artifact, Artifacts};
+use quorate_notary::{Artifact, Artifacts, awaits_acceptance};
 use quorate_time::clock;
+use quorate_verdict::gate::{Decision, Enforcement, GatePolicy, Refusal, Rule};
 use tokio::time::Instant;
 
 use crate::cache::{Cache, LIFETIME, RENEWAL_AGE};
 use crate::deadline::Deadline;
-use crate::decision::{Decision, Enforcement, Refusal, Rule};
 use crate::error::Error;
 use crate::failover::on_any_node;
 use crate::gathering::Gathering;
 use crate::head::Head;
-use crate::policy::GatePolicy;
-use crate::restore::UnacceptedRestore;
 use crate::results::Results;
 
 /// How long the nodes that still respond during an outage have to prove a refusal.
@@ -136,12 +134,10 @@ impl Gate {
             let heads = try_join_all(ledgers.iter().map(|it| Head::read(&self.client, it, contact))).await?;
             self.evaluate(artifacts, fingerprints, decisions, heads, deadline).await
         };
-        let restore = async { Ok(contact.limit(UnacceptedRestore::find(&self.client, &ledgers)).await) };
-        let (head, restore) = futures::try_join!(evaluation, restore)?;
-        if let Some(restore) = restore? {
-            for decision in decisions {
-                decision.refusals.push(restore.refusal(&decision.name));
-            }
+        let restore = async { Ok(contact.limit(async { Ok(awaits_acceptance(&self.client).await?) }).await) };
+        let (head, is_pending) = futures::try_join!(evaluation, restore)?;
+        if is_pending? {
+            decisions.iter_mut().for_each(Decision::await_acceptance);
         }
         Ok(head)
     }

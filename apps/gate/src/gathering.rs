@@ -1,42 +1,26 @@
-//! Reads the facts that a policy needs from the ledger as it is now, and passes them to the [evaluation](crate::evaluate).
-
-use std::collections::{BTreeMap, BTreeSet};
+//! Reads the facts that a policy needs from the ledger as it is now, and passes them to the [evaluation](quorate_verdict::evaluate).
 
 use futures::{StreamExt as _, TryStreamExt as _};
-use quorate_client::{Ledger, LogIndex, Micros, Signer as KeySigner, VerifiedReceipt};
-use quorate_core::hash::{Hash, sha256};
-use quorate_core::login::LoginMeta;
-use quorate_notary::authorship::{signer_of, value_in};
-use quorate_notary::rule::Profile;
-use quorate_notary::{Artifact, Lookup, Notary, Review, TrustedRecord};
+use quorate_client::Ledger;
+use quorate_notary::{Artifact, Lookup, Notary, Review};
 use quorate_sigstore::{Attestation, Attestations, SignerRegistry, Standing};
+use quorate_verdict::gate::{
+    Attested, Decision, GatePolicy, Signature, Signer, Support, adverse_facts, decide, needs_profile,
+};
+use quorate_verdict::rule::Profile;
+use quorate_verdict::{Kind, Predicate, is_of_type};
 
-use crate::decision::Decision;
 use crate::error::Error;
-use crate::evaluation::{adverse_facts, decide, needs_profile};
-use crate::people;
-use crate::policy::{ApprovalRule, Components, GatePolicy};
-use crate::support::{Attested, Login, Signature, Signer, Support, Writer};
 
 /// The statement that `cosign sign` signs for an image. Other attestations describe an artifact without approving it.
 const COSIGN_SIGNATURE: &str = "https://sigstore.dev/cosign/sign/v1";
 const ARTIFACTS_IN_FLIGHT: usize = 32;
-const TRANSACTIONS_IN_FLIGHT: usize = 8;
 
 pub(crate) struct Gathering<'a> {
     pub(crate) policy: &'a GatePolicy,
     pub(crate) ledger: &'a Ledger,
     /// The ledger of the Sigstore log, if the policy needs it.
     pub(crate) log: Option<&'a Ledger>,
-}
-
-/// Who wrote a transaction, as far as the policy needs to know.
-#[derive(Default)]
-struct Authorship {
-    author: Option<String>,
-    time: Micros,
-    login: Option<Login>,
-    signed: Option<(KeySigner, VerifiedReceipt)>,
 }
 
 impl Gathering<'_> {
@@ -60,15 +44,20 @@ impl Gathering<'_> {
         let (profiles, support) =
             futures::join!(self.profiles(&mut lookup, &reviews), self.support(&reviews, &digests));
         let profiles = profiles?;
+        let support = async {
+            let mut support = support?;
+            Notary::new(self.ledger.clone()).add_sboms(self.policy, &profiles, &mut support).await?;
+            Ok(support)
+        };
+        let support: Result<_, Error> = support.await;
         for (position, (review, decision)) in reviews.iter().zip(pending).enumerate() {
             let profile = profiles.get(position);
             match &support {
                 Ok(support) => {
                     // The digest stays the one that was asked about, even if a commit has only a record of `immudb_wrapper`.
-                    *decision = Decision {
-                        sha256: decision.sha256,
-                        ..decide(self.policy, review, profile, &support[position])
-                    };
+                    let sha256 = decision.sha256;
+                    *decision = decide(self.policy, review, profile, &support[position]);
+                    decision.sha256 = sha256;
                 }
                 Err(_) => decision.refusals = adverse_facts(self.policy, review, profile),
             }
@@ -77,46 +66,27 @@ impl Gathering<'_> {
     }
 
     async fn profiles(&self, lookup: &mut Lookup, reviews: &[Review]) -> Result<Vec<Profile>, Error> {
-        match self.policy.components {
-            Components::Ignore => Ok(Vec::new()),
-            Components::Check | Components::Require => Ok(lookup.examine(reviews).await?),
-        }
+        // A reader that could not find all withdrawals learns that from the profile.
+        let is_needed = self.policy.needs_documents() || !lookup.is_indexed();
+        Ok(if is_needed { lookup.examine(reviews).await? } else { Vec::new() })
     }
 
     /// `digests` has those of each artifact if the policy needs attestations.
     async fn support(&self, reviews: &[Review], digests: &[Vec<String>]) -> Result<Vec<Support>, Error> {
-        let (authorship, signed) =
-            futures::try_join!(self.authorship(reviews), self.signed(reviews, digests))?;
-        let mut signed = signed.into_iter();
-        let support = |review: &Review| {
-            let writer = |record: &TrustedRecord| {
-                Some((record.index, authorship.get(&record.index)?.writer(&review.artifact, record)))
-            };
-            let writers = review.background.records.iter().filter_map(writer).collect();
-            Support { writers, ..signed.next().unwrap_or_default() }
-        };
-        let mut support: Vec<_> = reviews.iter().map(support).collect();
-        if let Some(rule) = &self.policy.approvals {
-            let time_of = |index| authorship.get(&index).map(|it| it.time).unwrap_or_default();
-            for (review, support) in reviews.iter().zip(&mut support) {
-                people::resolve(self.ledger.client(), rule, review, support, time_of).await?;
-            }
-        }
-        Ok(support)
-    }
-
-    async fn authorship(&self, reviews: &[Review]) -> Result<BTreeMap<LogIndex, Authorship>, Error> {
-        let Some(rule) = &self.policy.approvals else { return Ok(BTreeMap::new()) };
-        let indexes: BTreeSet<_> =
-            reviews.iter().flat_map(|it| &it.background.records).map(|it| it.index).collect();
-        let reads: Vec<_> =
-            indexes.into_iter().map(|index| Authorship::read(self.ledger, rule, index)).collect();
-        futures::stream::iter(reads).buffer_unordered(TRANSACTIONS_IN_FLIGHT).try_collect().await
+        let notary = Notary::new(self.ledger.clone());
+        let mut recorded = vec![Support::default(); reviews.len()];
+        let writers = async { Ok(notary.add_writers(self.policy, reviews, &mut recorded).await?) };
+        let ((), signed) = futures::try_join!(writers, self.signed(reviews, digests))?;
+        Ok(recorded
+            .into_iter()
+            .zip(signed)
+            .map(|(Support { writers, .. }, signed)| Support { writers, ..signed })
+            .collect())
     }
 
     async fn signed(&self, reviews: &[Review], digests: &[Vec<String>]) -> Result<Vec<Support>, Error> {
         if digests.is_empty() {
-            return Ok(Vec::new());
+            return Ok(vec![Support::default(); reviews.len()]);
         }
         let registry = match self.log {
             Some(ledger) => Some(SignerRegistry::open(ledger.clone()).await?),
@@ -125,92 +95,69 @@ impl Gathering<'_> {
         let store = Attestations::with_registry(self.ledger.clone(), registry.clone()).await?;
         let registry = registry.as_ref().filter(|_| self.policy.needs_signatures());
         let artifacts = reviews.iter().zip(digests);
-        let reads: Vec<_> =
-            artifacts.map(|(it, digests)| read_signed(&store, registry, &it.artifact, digests)).collect();
+        let reads: Vec<_> = artifacts
+            .map(|(it, digests)| self.read_signed(&store, registry, &it.artifact, digests))
+            .collect();
         futures::stream::iter(reads).buffered(ARTIFACTS_IN_FLIGHT).try_collect().await
     }
-}
 
-/// `approvers` is given if signatures can be approvals.
-async fn read_signed(
-    store: &Attestations,
-    approvers: Option<&SignerRegistry>,
-    artifact: &Artifact,
-    digests: &[String],
-) -> Result<Support, Error> {
-    let mut support = Support::default();
-    let mut add_signatures = |signers: &[quorate_sigstore::Signer], counts_from, covers_manifest| {
-        let signature = |signer| Signature { signer: Signer::from(signer), counts_from, covers_manifest };
-        support.signatures.extend(signers.iter().map(signature));
-    };
-    // One that does not verify speaks for nothing. What it says against the artifact is in the profile.
-    let verified: Vec<Attestation> =
-        store.list(digests).await?.into_iter().flat_map(|it| it.verified).collect();
-    if let Some(log) = approvers.and_then(SignerRegistry::log) {
-        for logged in log.first_signatures(artifact).await? {
-            let covers_manifest = artifact.manifests.iter().any(|it| it.as_bytes() == logged.entry.digest());
-            add_signatures(&logged.signers, logged.time, covers_manifest);
+    /// `approvers` is given if signatures can be approvals.
+    async fn read_signed(
+        &self,
+        store: &Attestations,
+        approvers: Option<&SignerRegistry>,
+        artifact: &Artifact,
+        digests: &[String],
+    ) -> Result<Support, Error> {
+        let mut support = Support::default();
+        if artifact.kind == Kind::Component {
+            return Ok(support);
         }
-    }
-    for attestation in verified.iter().filter(|_| approvers.is_some()) {
-        let statement = attestation.document.statement();
-        if statement.predicate_type == COSIGN_SIGNATURE
-            && let Some((signers, counts_from)) = attestation.approval(&verified)
-        {
-            let covers_manifest =
-                artifact.manifests.iter().any(|it| statement.subjects.contains(&it.to_string()));
-            add_signatures(&signers, counts_from, covers_manifest);
-        }
-    }
-    let attested = |attestation: &Attestation| Attested {
-        predicate_type: attestation.document.statement().predicate_type.clone(),
-        signers: attestation.signers.iter().map(Signer::from).collect(),
-    };
-    Ok(Support { attestations: verified.iter().map(attested).collect(), ..support })
-}
-
-impl Authorship {
-    async fn read(ledger: &Ledger, rule: &ApprovalRule, index: LogIndex) -> Result<(LogIndex, Self), Error> {
-        let mut authorship = Self::default();
-        if !rule.authors.is_empty() {
-            let (transaction, receipt) = ledger.transaction_without_values(index).await?;
-            // An author does not count if it is unknown whether it has other principals.
-            if let (Some(author), Some(meta)) = (transaction.author, LoginMeta::read(&receipt.extra().meta)) {
-                authorship.login = Hash::try_from(&*meta.key_id).ok().map(|key_id| Login {
-                    key_id,
-                    author: author.clone(),
-                    other_principals: meta.other_principals,
-                    person: Err(people::NOT_READ),
-                });
-                authorship.author = Some(author);
-                authorship.time = transaction.time;
+        let mut add_signatures = |signers: &[quorate_sigstore::Signer], counts_from, covers_manifest| {
+            let signature = |by| Signature { signer: signer(by), counts_from, covers_manifest };
+            support.signatures.extend(signers.iter().map(signature));
+        };
+        // One that does not verify speaks for nothing. What it says against the artifact is in the profile.
+        let listed = store.list(digests).await?.into_iter();
+        let (indexes, verified): (Vec<_>, Vec<Attestation>) =
+            listed.filter_map(|it| Some((it.index, it.verified.ok()?))).unzip();
+        if let Some(log) = approvers.and_then(SignerRegistry::log) {
+            for logged in log.first_signatures(artifact).await? {
+                let covers_manifest =
+                    artifact.manifests.iter().any(|it| it.as_bytes() == logged.entry.digest());
+                add_signatures(&logged.signers, logged.time, covers_manifest);
             }
         }
-        if !rule.keys.is_empty() {
-            let (_, receipt) = Notary::new(ledger.clone()).receipt(index).await?;
-            let signer = signer_of(&receipt).map_err(quorate_notary::Error::from)?;
-            authorship.signed = signer.map(|signer| (signer, receipt));
+        for attestation in verified.iter().filter(|_| approvers.is_some()) {
+            let statement = attestation.document.statement();
+            if statement.predicate_type == COSIGN_SIGNATURE
+                && let Some((signers, counts_from)) = attestation.approval(&verified)
+            {
+                let covers_manifest =
+                    artifact.manifests.iter().any(|it| statement.subjects.contains(&it.to_string()));
+                add_signatures(&signers, counts_from, covers_manifest);
+            }
         }
-        Ok((index, authorship))
-    }
-
-    fn writer(&self, artifact: &Artifact, record: &TrustedRecord) -> Writer {
-        // That this transaction wrote the record is otherwise only the word of the nodes.
-        let signing_key = self.signed.as_ref().and_then(|(signer, receipt)| {
-            let signed = value_in(receipt, artifact.key().as_bytes())?;
-            (sha256(&[signed]) == record.value_sha256).then(|| (signer.author().to_owned(), signer.key_id()))
-        });
-        Writer { author: self.author.clone(), signing_key, login: self.login.clone() }
+        for (index, attestation) in indexes.into_iter().zip(&verified) {
+            let Some(predicate) = Predicate::of(attestation.document.bytes()) else { continue };
+            let rules = self.policy.attestations.iter();
+            let mut with_authors = rules.filter(|rule| rule.authors.is_some());
+            let author = match with_authors.any(|rule| is_of_type(&predicate.kind, &rule.predicate_type)) {
+                true => self.ledger.provenance(index).await?.0,
+                false => None,
+            };
+            let signers = attestation.signers.iter().map(signer).collect();
+            support.attestations.push(Attested { sha256: attestation.sha256, predicate, signers, author });
+        }
+        Ok(support)
     }
 }
 
-impl From<&quorate_sigstore::Signer> for Signer {
-    fn from(signer: &quorate_sigstore::Signer) -> Self {
-        Self {
-            names: signer.standing.names().to_vec(),
-            identity: signer.credential.identity().map(str::to_owned),
-            key_id: signer.credential.key().id(),
-            is_untrusted: matches!(signer.standing, Standing::Untrusted(_)),
-        }
+fn signer(signer: &quorate_sigstore::Signer) -> Signer {
+    Signer {
+        names: signer.standing.names().to_vec(),
+        identity: signer.credential.identity().map(str::to_owned),
+        key_id: signer.credential.key().id(),
+        is_untrusted: matches!(signer.standing, Standing::Untrusted(_)),
     }
 }

@@ -8,67 +8,127 @@ use std::path::Path;
 use std::time::Duration;
 
 use quorate_core::name::LedgerName;
+use quorate_verdict::gate::{Action, ApprovalRule, AttestationRule, Components, GatePolicy, Mode};
+use serde::{Deserialize, Deserializer, de};
 
 use crate::error::ConfigError;
 use crate::exempt_images;
-use crate::policy::{Action, ApprovalRule, AttestationRule, Components, GatePolicy};
 
 /// Nodes sign an idle ledger again only after 10 seconds, and clocks differ.
 const MIN_MAX_AGE: Duration = Duration::from_secs(30);
 
-impl GatePolicy {
-    /// Reads a policy file.
-    pub fn read(path: &Path) -> Result<Self, ConfigError> {
-        ConfigError::read(path, Self::parse)
-    }
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct File {
+    ledger: Option<String>,
+    log: Option<String>,
+    mode: Option<Mode>,
+    /// Every release rejects what it does not know, so listing a capability is enough to make those without it fail closed.
+    #[serde(default, rename = "requires")]
+    _requires: Vec<Capability>,
+    #[serde(default, deserialize_with = "duration")]
+    max_age: Option<Duration>,
+    unknown: Option<Action>,
+    unsupported: Option<Action>,
+    components: Option<Components>,
+    unknown_components: Option<Action>,
+    approvals: Option<ApprovalRule>,
+    #[serde(default)]
+    attestations: Vec<AttestationRule>,
+    #[serde(default)]
+    exempt_images: Vec<String>,
+}
 
-    /// Parses the text of a policy file. The error is a message for its author.
-    pub fn parse(text: &str) -> Result<Self, String> {
-        // A file that a failed command left empty must not become the most lenient policy.
-        if toml::from_str::<toml::Table>(text).is_ok_and(|table| table.is_empty()) {
-            return Err("the policy is empty; for the defaults, write mode = \"enforce\"".to_owned());
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Capability {
+    Ranges,
+}
+
+/// Reads a policy file.
+pub fn read_policy(path: &Path) -> Result<GatePolicy, ConfigError> {
+    ConfigError::read(path, parse_policy)
+}
+
+/// Parses the text of a policy file. The error is a message for its author.
+pub fn parse_policy(text: &str) -> Result<GatePolicy, String> {
+    // A file that a failed command left empty must not become the most lenient policy.
+    if toml::from_str::<toml::Table>(text).is_ok_and(|table| table.is_empty()) {
+        return Err("the policy is empty; for the defaults, write mode = \"enforce\"".to_owned());
+    }
+    let policy = toml::from_str::<File>(text).map_err(|error| error.to_string())?.into_policy();
+    for (key, name) in [("ledger", policy.ledger.as_ref()), ("log", Some(&policy.log))] {
+        name.map(|name| LedgerName::new(name)).transpose().map_err(|error| format!("{key}: {error}"))?;
+    }
+    if policy.max_age < MIN_MAX_AGE {
+        return Err(format!("max_age must be at least {}s", MIN_MAX_AGE.as_secs()));
+    }
+    if policy.components == Components::Ignore && policy.unknown_components == Action::Refuse {
+        return Err("unknown_components has no effect with components = \"ignore\"".to_owned());
+    }
+    policy.approvals.iter().try_for_each(validate_approvals)?;
+    policy.attestations.iter().try_for_each(validate_attestation)?;
+    policy.exempt_images.iter().try_for_each(|pattern| exempt_images::validate(pattern))?;
+    Ok(policy)
+}
+
+impl File {
+    fn into_policy(self) -> GatePolicy {
+        let default = GatePolicy::default();
+        GatePolicy {
+            ledger: self.ledger,
+            log: self.log.unwrap_or(default.log),
+            mode: self.mode.unwrap_or(default.mode),
+            max_age: self.max_age.unwrap_or(default.max_age),
+            unknown: self.unknown.unwrap_or(default.unknown),
+            unsupported: self.unsupported.unwrap_or(default.unsupported),
+            components: self.components.unwrap_or(default.components),
+            unknown_components: self.unknown_components.unwrap_or(default.unknown_components),
+            unsupported_components: self.unsupported.unwrap_or(default.unsupported_components),
+            approvals: Vec::from_iter(self.approvals),
+            attestations: self.attestations,
+            exempt_images: self.exempt_images,
+            ..default
         }
-        let policy: Self = toml::from_str(text).map_err(|error| error.to_string())?;
-        for (key, name) in [("ledger", policy.ledger.as_ref()), ("log", Some(&policy.log))] {
-            name.map(|name| LedgerName::new(name)).transpose().map_err(|error| format!("{key}: {error}"))?;
-        }
-        if policy.max_age < MIN_MAX_AGE {
-            return Err(format!("max_age must be at least {}s", MIN_MAX_AGE.as_secs()));
-        }
-        if policy.components == Components::Ignore && policy.unknown_components == Action::Refuse {
-            return Err("unknown_components has no effect with components = \"ignore\"".to_owned());
-        }
-        policy.approvals.iter().try_for_each(ApprovalRule::validate)?;
-        policy.attestations.iter().try_for_each(AttestationRule::validate)?;
-        policy.exempt_images.iter().try_for_each(|pattern| exempt_images::validate(pattern))?;
-        Ok(policy)
     }
 }
 
-impl ApprovalRule {
-    fn validate(&self) -> Result<(), String> {
-        let names: BTreeSet<_> = self.authors.iter().chain(&self.sigstore).collect();
-        if names.iter().any(|name| name.trim().is_empty() || name.contains('*')) {
-            return Err("approvals: a name can be neither empty nor a pattern".to_owned());
-        }
-        match names.len() + self.keys.len() {
-            0 => Err("approvals: list at least one of authors, keys and sigstore".to_owned()),
-            listed if (1..=listed).contains(&self.count) => Ok(()),
-            listed => Err(format!("approvals: count must be between 1 and {listed}, the number of parties")),
-        }
+fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
+    quorate_context::parse_duration(&String::deserialize(deserializer)?).map(Some).map_err(de::Error::custom)
+}
+
+fn validate_approvals(rule: &ApprovalRule) -> Result<(), String> {
+    let names: BTreeSet<_> = rule.authors.iter().chain(&rule.sigstore).collect();
+    if names.iter().any(|name| name.trim().is_empty() || name.contains('*')) {
+        return Err("approvals: a name can be neither empty nor a pattern".to_owned());
+    }
+    match names.len() + rule.keys.len() {
+        0 => Err("approvals: list at least one of authors, keys and sigstore".to_owned()),
+        listed if (1..=listed).contains(&rule.count) => Ok(()),
+        listed => Err(format!("approvals: count must be between 1 and {listed}, the number of parties")),
     }
 }
 
-impl AttestationRule {
-    fn validate(&self) -> Result<(), String> {
-        if !self.predicate_type.contains(':') {
-            return Err("attestations: type must be a URI, such as https://slsa.dev/provenance".to_owned());
-        }
-        if self.signers.as_ref().is_some_and(Vec::is_empty) {
-            return Err("attestations: signers is empty; omit it to accept any attestation".to_owned());
-        }
-        Ok(())
+fn validate_attestation(rule: &AttestationRule) -> Result<(), String> {
+    if !rule.predicate_type.contains(':') {
+        return Err("attestations: type must be a URI, such as https://slsa.dev/provenance".to_owned());
     }
+    for (key, names) in [("signers", &rule.signers), ("authors", &rule.authors)] {
+        if names.as_ref().is_some_and(Vec::is_empty) {
+            return Err(format!("attestations: {key} is empty; list a name, or omit the key"));
+        }
+    }
+    for (key, pattern) in
+        [("repository", &rule.repository), ("ref", &rule.git_ref), ("builder", &rule.builder)]
+    {
+        if pattern.is_some() && !rule.is_for_provenance() {
+            return Err(format!("attestations: {key} applies only to the type https://slsa.dev/provenance"));
+        }
+    }
+    if rule.repository.as_ref().is_some_and(|url| url.contains("@refs/") || url.contains('#')) {
+        return Err("attestations: repository must not name a ref; use the key ref".to_owned());
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -80,10 +140,10 @@ mod tests {
         let page = include_str!("../../../docs/gates.md");
         let examples: Vec<_> =
             page.split("```toml\n").skip(1).filter_map(|it| it.split("```").next()).collect();
-        let policy = GatePolicy::parse(examples[0]).unwrap();
+        let policy = parse_policy(examples[0]).unwrap();
         assert_eq!((policy.ledger(), policy.needs_log()), (Some("builds"), true));
         assert_eq!(policy.log, quorate_sigstore::Log::DEFAULT_LEDGER);
-        assert_eq!(policy.approvals.unwrap().count, 2);
+        assert_eq!(policy.approvals[0].count, 2);
     }
 
     #[test]
@@ -105,6 +165,8 @@ mod tests {
             ("[approvals]\nkeys = [\"abcd\"]", "64 hex digits"),
             ("[[attestations]]\ntype = \"slsaprovenance\"", "must be a URI"),
             ("[[attestations]]\ntype = \"a:b\"\nsigners = []", "signers is empty"),
+            ("[[attestations]]\ntype = \"a:b\"\nauthors = []", "authors is empty"),
+            ("[[attestations]]\ntype = \"a:b\"\nref = \"refs/tags/*\"", "ref applies only"),
             ("exempt_images = [\"auto\"]", "registry's host"),
             ("exempt_images = [\"*\"]", "registry's host"),
             ("exempt_images = [\"r.example*\"]", "registry's host"),
@@ -115,7 +177,7 @@ mod tests {
             ("exempt_images = [\"index.docker.io/a/b\"]", "as docker.io"),
             ("exempt_images = [\"docker.io/auto\"]", "docker.io/library/"),
         ] {
-            let error = GatePolicy::parse(text).unwrap_err();
+            let error = parse_policy(text).unwrap_err();
             assert!(error.contains(words), "{text}: {error}");
         }
     }

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use quorate_client::files::FileError;
 use quorate_client::{LogIndex, ReceiptError};
 use quorate_core::hash::ParseHashError;
+use quorate_verdict::authorship::AuthorshipError;
+use quorate_verdict::hash_list::HashListError;
 
-use crate::authorship::AuthorshipError;
-use crate::hash_list::HashListError;
 use crate::observer::Skipped;
 
 /// Why artifacts could not be identified, recorded or authenticated.
@@ -58,9 +58,9 @@ pub enum Error {
     /// An SBOM was supplied, but all artifacts are components.
     #[error("the SBOM has no artifact to be attached to")]
     SbomWithoutSubject,
-    /// The ledger's [`RetrustPolicy`](crate::RetrustPolicy) forbids the change.
+    /// The change would lift a refusal, and the caller has not asked for that.
     #[error(
-        "{name}{} untrusted, and this ledger lifts an untrust only on explicit request",
+        "{name}{} untrusted or unsupported, and that is lifted only on explicit request",
         if *others == 0 { " is".to_owned() } else { format!(" and {others} more are") }
     )]
     RetrustRequired {
@@ -69,11 +69,6 @@ pub enum Error {
         /// The number of further ones.
         others: usize,
     },
-    /// The ledger's [`RetrustPolicy`](crate::RetrustPolicy) requires a check that the caller has no permission for.
-    #[error(
-        "this ledger lifts an untrust only on explicit request, and the caller may not read it to check for one"
-    )]
-    CannotCheckUntrusts,
     /// The nodes do not let the caller lift a refusal.
     #[error(
         "{name}{} untrusted or unsupported, and the caller's role cannot lift that",
@@ -139,6 +134,11 @@ pub enum AdvisoryError {
     /// Its date is in the future.
     #[error("it was modified more than an hour in the future: check the feed and this host's clock")]
     InFuture,
+    /// A package URL that is to be withdrawn has neither a version nor a range.
+    #[error(
+        "{0} has no version, so withdrawing it would stop no release: add a version or a range, or write '{0}@*' for all versions"
+    )]
+    NoVersion(String),
     /// A range was to be notarized.
     #[error(
         "{0} is a version range, which cannot be trusted: name one version, or lift it with `quorate advisory withdraw ID`"
@@ -220,17 +220,26 @@ pub enum SourceError {
     /// A directory that is hashed as a whole contains no file.
     #[error("there is no file below {}", .0.display())]
     EmptyDirectory(PathBuf),
+    /// A file is a package, but its metadata is damaged or exceeds a limit, so no advisory could be matched with it.
+    #[error("{} is a package whose name and version cannot be read: {source}", path.display())]
+    UnreadablePackage {
+        /// The path of the file.
+        path: PathBuf,
+        /// Its digest, by which it can still be named.
+        sha256: quorate_core::hash::Hash,
+        /// What is wrong with it.
+        source: std::io::Error,
+    },
     /// An SBOM that is used as a source has no components.
     #[error("the SBOM {} lists no component", .0.display())]
     EmptySbom(PathBuf),
     /// An SBOM is malformed.
-    #[cfg(feature = "sbom")]
     #[error("{name} cannot be read as an SBOM: {source}")]
     Sbom {
         /// Where the document came from.
         name: String,
         /// The parse error.
-        source: crate::sbom::SbomError,
+        source: quorate_verdict::SbomError,
     },
     /// A keyring is malformed, or `gpgv` cannot be run.
     #[error("{0}")]

@@ -7,54 +7,39 @@
 //! Start with [`Artifacts`], which finds and hashes artifacts, and pass them to a [`Notary`]. The two steps are separate so that
 //! an unreadable file is reported before anything is written. `examples/notarize.rs` is a complete application.
 //!
+//! This crate reads and writes. Every verdict comes from the pure crate `quorate-verdict`, whose types it re-exports.
+//!
 //! # Features
 //!
-//! All features are enabled by default. Without them, the crate performs no I/O, needs no async runtime and compiles to
-//! WebAssembly. It then provides identities, records and verdicts, which the Python package and the web page share.
+//! Both features are enabled by default. Input that needs a disabled feature is an error; it is never skipped.
 //!
 //! | feature | adds |
 //! |---|---|
-//! | `client` | [`Notary`], and the [`Source`]s for files, directories, git repositories and lists of hashes |
-//! | `images` | container images as a source; implies `client` |
+//! | `images` | container images as a source |
 //! | `repositories` | the packages of apt and yum repositories as a source; implies `images` |
-//! | `sbom` | the parsers for CycloneDX and SPDX, which perform no I/O either |
-//!
-//! Input that needs a disabled feature is an error; it is never skipped.
-
 #![deny(missing_docs)]
 
-mod artifact;
-pub mod authorship;
-pub mod commit;
-#[cfg(feature = "client")]
 mod error;
-pub mod hash_list;
-mod identity;
-#[cfg(feature = "client")]
 mod notary;
-#[cfg(feature = "client")]
 mod observer;
-mod package;
-mod python_json;
-mod record;
-pub mod rule;
-#[cfg(feature = "sbom")]
-mod sbom;
-mod shell;
-#[cfg(feature = "client")]
 mod source;
-mod stored_file;
-mod verdict;
-pub mod wrapper;
 
-pub use artifact::{Artifact, Kind};
-pub use identity::Identity;
-pub use package::{Coverage, Package, PackageRange, RangeError};
-pub use record::{Record, Size, Status};
-pub use rule::{Assessment, Background, Review, TrustedRecord};
-#[cfg(feature = "sbom")]
-pub use sbom::{Dependencies, Sbom, SbomError};
-pub use shell::shell_word;
+pub use error::{AdvisoryError, Error, GitError, ImageError, SourceError};
+pub use notary::{
+    AdvisoryState, Authentication, Claim, Filter, Finding, ImportOptions, Imported, Inspection, ListedRecord,
+    Lookup, Migration, NotarizeOptions, Notary, RECORD_RANGES, Reapplied, Recorded, Records, Requirements,
+    Retractable, Retracted, RetractedCounts, RetractionPlan, Withdrawn, awaits_acceptance, fetch_file,
+    receipt_file, store_file,
+};
+pub use observer::{Notice, Observer, Skipped, Stage};
+pub use quorate_verdict::gate::{Endorsement, Refusal};
+pub use quorate_verdict::rule::{Advisory, AdvisoryChange};
+pub use quorate_verdict::{
+    Artifact, Assessment, Background, Coverage, Dependencies, Identity, Kind, Outcome, Package, PackageRange,
+    RangeError, Record, Review, Sbom, SbomError, Size, Status, StoredFile, TrustedRecord, Verdict,
+    authorship, commit, hash_list, rule, shell_word, wrapper,
+};
+pub use source::{Artifacts, ParsedSbom, Source, Unchecked, identify, parse_sbom};
 #[cfg(feature = "images")]
 pub use source::{
     Attachment, Attachments, ImagePlace, Layers, PullSecret, Registries, RegistryImage, Unread,
@@ -62,19 +47,4 @@ pub use source::{
 #[cfg(feature = "repositories")]
 pub use source::{Keyring, RepositoryPlace};
 #[cfg(feature = "fuzzing")]
-pub use source::{fuzz_registry_documents, fuzz_repository_metadata};
-pub use stored_file::StoredFile;
-pub use verdict::{Outcome, Verdict};
-#[cfg(feature = "client")]
-pub use {
-    error::{AdvisoryError, Error, GitError, ImageError, SourceError},
-    notary::{
-        AdvisoryState, Authentication, Claim, Endorsement, Filter, Finding, ImportOptions, Imported,
-        Inspection, ListedRecord, Lookup, Migration, NotarizeOptions, Notary, Reapplied, Recorded, Records,
-        Requirements, Retractable, Retracted, RetractedCounts, RetractionPlan, RetrustPolicy, Withdrawn,
-        receipt_file,
-    },
-    observer::{Notice, Observer, Skipped, Stage},
-    rule::{Advisory, AdvisoryChange},
-    source::{Artifacts, ParsedSbom, Source, Unchecked, parse_sbom},
-};
+pub use source::{fuzz_package_file, fuzz_registry_documents, fuzz_repository_metadata, package_file_seeds};

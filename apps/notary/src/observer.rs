@@ -3,10 +3,8 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use crate::artifact::Artifact;
-use crate::record::Status;
-use crate::rule::Withdrawal;
-use crate::verdict::Verdict;
+use quorate_verdict::rule::Withdrawal;
+use quorate_verdict::{Artifact, Status, Verdict};
 
 /// Receives reports while an operation runs. The stages of one operation do not overlap. `()` ignores all reports.
 pub trait Observer: Send + Sync {
@@ -76,15 +74,6 @@ pub enum Notice {
         /// How to find the component in it.
         component: String,
     },
-    /// A record replaced an untrust, although the caller did not ask for that.
-    UntrustLifted {
-        /// The name of the artifact.
-        name: String,
-        /// Its previous verdict.
-        was: Verdict,
-        /// The status that was recorded.
-        now: Status,
-    },
     /// An artifact does not pass after it was notarized, because another of its identities is withdrawn.
     StillWithdrawn {
         /// The name of the artifact.
@@ -99,9 +88,6 @@ pub enum Notice {
         /// The former alias.
         withdrawal: Withdrawal,
     },
-    /// The caller may not read the ledger. This many records were replaced, and may have been untrusts, or are those of images,
-    /// whose other digests were not stored.
-    WrittenUnchecked(usize),
     /// The ledger has its first version range, which clients of earlier releases do not see.
     FirstRange,
 }

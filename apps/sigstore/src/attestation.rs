@@ -225,7 +225,7 @@ impl Attestations {
                 keys,
             })
         };
-        StoredFile::store(
+        quorate_notary::store_file(
             &self.ledger,
             ReadOptions::new(),
             ATTESTATION_DOCUMENT.directory(),
@@ -304,7 +304,7 @@ impl Attestations {
         require_hash(document)?;
         let Reference { size, keys, .. } = json::parse("attestation reference", reference)?;
         let file = StoredFile { prefix: ATTESTATION_DOCUMENT.directory(), sha256: document.to_owned(), size };
-        let bytes = file.fetch(&self.ledger, ReadOptions::new()).await?;
+        let bytes = quorate_notary::fetch_file(&file, &self.ledger, ReadOptions::new()).await?;
         let bytes = bytes.ok_or(Error::Unverified("the stored document is missing or was changed"))?;
         let keys = keys.iter().take(MAX_SIGNATURES).filter_map(|der| PublicKey::from_der(&der.0).ok());
         Ok(Stored { document: Document::parse(bytes)?, keys: keys.collect() })

@@ -50,7 +50,6 @@ pub use quorate_signature::{PublicKey, SecretKey};
 pub use quorate_time::rfc3339;
 pub use signer::credential::{Credential, SignerId, read_public_key};
 pub use signer::definition::RuleDefinition;
-pub use signer::pattern::matches_wildcard;
 pub use signer::registry::{Signers, Standing};
 pub use signer::report::Signer;
 pub use signer::roots::RootSummary;

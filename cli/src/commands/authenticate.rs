@@ -1,12 +1,11 @@
-//! `quorate authenticate`: whether artifacts are recorded as trusted.
+//! `quorate authenticate`: whether artifacts may be used.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_client::Hash;
-use quorate_gate::GatePolicy;
-use quorate_notary::{Authentication, Finding, Outcome, Requirements, Verdict, receipt_file};
+use quorate_notary::{Authentication, Finding, Outcome, Refusal, Requirements, Verdict, receipt_file};
 use quorate_sigstore::{Bundle, CheckedBundle};
 use quorate_time::clock::Stopwatch;
 use serde::Serialize;
@@ -14,7 +13,7 @@ use serde::Serialize;
 use super::notarize::LISTED;
 use crate::args::{ArtifactArgs, Global, LogArgs, parse_key_id, read_file};
 use crate::error::{CliError, Exit};
-use crate::gate::{BreakGlassArgs, Checks, with_session};
+use crate::gate::{BreakGlassArgs, Checks, policy, with_session};
 use crate::output::json::{self, Checkpoint};
 use crate::output::notary::warnings;
 use crate::output::profile::Concern;
@@ -22,10 +21,10 @@ use crate::output::{Table, text, time};
 use crate::session::{Session, online};
 use crate::{attached, membership};
 
-/// Unlike a gate, this command only warns about a restore, so it does not wait long to find out.
-const RESTORE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The most refusals whose next step is printed. The JSON output has all of them.
+const NEXT_STEPS: usize = 5;
 
-/// Check that artifacts are recorded as trusted
+/// Check that artifacts may be used
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Exits with code 0 only if every artifact is trusted. Otherwise, it lists the failing artifacts with
@@ -36,8 +35,9 @@ identical content share one record, and the result names the file for which it w
 artifact fails if any of its identities is untrusted. A directory fails if it contains a special
 file, or a symbolic link whose target is not also checked.
 
-An untrusted component or an unreadable SBOM is always reported, but fails the command only with
---components or --gate. `quorate explain` shows the details.
+This is the default gate: an artifact also fails if a component of its SBOMs, at any depth, is
+untrusted or unsupported, or if an SBOM cannot be read. The other options are a short way to write
+a gate policy. `quorate explain` shows the details.
 
   quorate authenticate release.tar.gz --author ci
   quorate authenticate release.tar.gz --max-age 1m
@@ -62,23 +62,22 @@ pub(crate) struct Args {
     #[command(flatten)]
     break_glass: BreakGlassArgs,
 
-    /// Require that the latest record claims this signer
+    /// Require an approval by this principal (see `quorate access list`)
+    #[arg(long, value_name = "NAME")]
+    author: Option<String>,
+
+    /// Like --author. The signer that a record claims proves nothing, so it is not compared
     #[arg(long, value_name = "NAME")]
     signer: Option<String>,
 
-    /// Require that this principal wrote the latest record (see `quorate access list`); unlike the signer, the author is
-    /// authenticated
-    #[arg(long, value_name = "NAME", conflicts_with = "no_verify")]
-    author: Option<String>,
-
-    /// Require that the latest record is signed by the key with this ID; may be repeated to accept any of several keys
-    #[arg(long, value_name = "KEY_ID", value_delimiter = ',', value_parser = parse_key_id, conflicts_with = "no_verify")]
+    /// Require an approval that is signed by the key with this ID; may be repeated to accept any of several keys
+    #[arg(long, value_name = "KEY_ID", value_delimiter = ',', value_parser = parse_key_id)]
     signed_by: Vec<Hash>,
 
     /// Require a signature in this Sigstore bundle instead of a record. It must be in the log or be proven by its signer's trusted
     /// root, and neither the artifact nor the signer may be untrusted. registry://IMAGE takes the bundles that are
     /// attached to an image; may be repeated
-    #[arg(long, value_name = "FILE", conflicts_with = "no_verify")]
+    #[arg(long, value_name = "FILE")]
     bundle: Vec<PathBuf>,
 
     /// Require that the bundle's signer has this registered name or identity; may be repeated [default: any registered signer]
@@ -88,7 +87,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     log: LogArgs,
 
-    /// Also check every component in each artifact's attached and attested SBOMs; an artifact without an SBOM fails
+    /// Require an SBOM and a record of each of its components, and list the components
     #[arg(long)]
     components: bool,
 
@@ -102,7 +101,7 @@ pub(crate) struct Args {
     detailed_exit_codes: bool,
 
     /// Save a receipt for each recorded artifact in this directory, as SHA256.tlog-proof
-    #[arg(long, value_name = "DIR", conflicts_with = "no_verify")]
+    #[arg(long, value_name = "DIR")]
     receipt_dir: Option<PathBuf>,
 }
 
@@ -149,6 +148,8 @@ struct Answer {
     advisory: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     concerns: Vec<Concern>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    refusals: Vec<Refusal>,
 }
 
 #[derive(Debug, Serialize)]
@@ -159,33 +160,30 @@ struct UncheckedEntry {
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let mut checks = Checks::new(&args.break_glass);
-    if let Some(path) = &args.gate {
-        let policy = GatePolicy::read(path)?;
+    let requirements = Requirements {
+        signer: args.signer.clone(),
+        author: args.author.clone(),
+        signed_by: args.signed_by.clone(),
+        components: args.components,
+        allow_unknown_components: args.allow.contains(&Allow::Unknown),
+        allow_unsupported_components: args.allow.contains(&Allow::Unsupported),
+    };
+    if args.gate.is_some() || checks.is_break_glass() {
+        if !args.bundle.is_empty() || args.receipt_dir.is_some() {
+            return Err(CliError::usage(
+                "--break-glass (or QUORATE_BREAK_GLASS) cannot be combined with --bundle or --receipt-dir",
+                "omit those options",
+            ));
+        }
+        let policy = policy(global, args.gate.as_deref(), &requirements)?;
         with_session(global, async |session| {
             checks.check(global, session, policy, &args.artifacts.hash(session.output).await?).await
         })?;
         return checks.finish(global, args.detailed_exit_codes);
     }
-    if checks.is_break_glass() {
-        return Err(CliError::usage(
-            "--break-glass (or QUORATE_BREAK_GLASS) applies only to a gate",
-            "add --gate",
-        ));
-    }
     online(global, async |session| {
         let watch = Stopwatch::start();
-        let client = session.client.clone();
-        let restore =
-            tokio::spawn(async move { tokio::time::timeout(RESTORE_TIMEOUT, client.restore()).await });
         let artifacts = args.artifacts.hash(session.output).await?;
-        let requirements = Requirements {
-            signer: args.signer.clone(),
-            author: args.author.clone(),
-            signed_by: args.signed_by.clone(),
-            components: args.components,
-            allow_unknown_components: args.allow.contains(&Allow::Unknown),
-            allow_unsupported_components: args.allow.contains(&Allow::Unsupported),
-        };
         let notary = session.notary();
         let authentication = if args.bundle.is_empty() {
             notary.authenticate(&artifacts, &requirements).await?
@@ -197,11 +195,6 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         if let Some(directory) = &args.receipt_dir {
             notary.save_receipts(&authentication, directory).await?;
             membership::save_in(session, directory).await;
-        }
-        if matches!(restore.await, Ok(Ok(Ok(Some(restore)))) if !restore.accepted) {
-            session.output.warn(
-                "the cluster was restored and may have lost untrusts; no administrator has accepted that yet (docs/operations/restore.md)",
-            );
         }
         report(session, args, &authentication, warnings(&artifacts), watch.elapsed())
     })
@@ -272,13 +265,16 @@ fn report(
         checkpoint: checkpoint.map(Checkpoint::of),
         warnings,
     };
-    let concerns = unlisted_concerns(rows);
     session.output.result("authentication", &document, |_| {
-        let summary = summary(rows.len() + unchecked.len(), refused, not_trusted - refused, &concerns);
+        let summary = summary(rows.len() + unchecked.len(), refused, not_trusted.saturating_sub(refused));
         let proof = text::proof(checkpoint);
-        format!("{}{summary}, in {}; {proof}\n", table(authentication, &concerns), time::seconds(elapsed))
+        format!("{}{summary}, in {}; {proof}\n", table(authentication), time::seconds(elapsed))
     })?;
-    warn_of_concerns(session, rows, &concerns);
+    let mut steps = BTreeSet::new();
+    let firsts = rows.iter().filter_map(|row| row.refusals.first());
+    for refusal in firsts.filter(|it| steps.insert(&it.next)).take(NEXT_STEPS) {
+        session.output.hint(&text::line(&format!("next, for {}: {}", refusal.artifact, refusal.next)));
+    }
     if !unchecked.is_empty() {
         session.output.hint("name a link itself to check its target, or leave it out with --exclude");
     }
@@ -312,34 +308,14 @@ fn entry(row: &Finding, args: &Args) -> Answer {
         withdrawn_as: assessment.withdrawn_as.as_ref().map(ToString::to_string),
         advisory: assessment.advisory.clone(),
         concerns: row.concerns.iter().map(Concern::of).collect(),
+        refusals: row.refusals.clone(),
     }
 }
 
-/// The concerns of each finding, except for the components that are listed under it anyway.
-fn unlisted_concerns(rows: &[Finding]) -> Vec<Vec<Concern>> {
-    let listed: BTreeSet<_> =
-        rows.iter().filter_map(|row| Some((row.component_of.as_ref()?, row.assessment.key))).collect();
-    let of_row = |row: &Finding| {
-        let is_listed = |key| listed.contains(&(&row.artifact.name, key));
-        row.concerns.iter().filter(|it| !it.key.is_some_and(is_listed)).map(Concern::of).collect()
-    };
-    rows.iter().map(of_row).collect()
-}
-
-fn summary(total: usize, refused: usize, allowed: usize, concerns: &[Vec<Concern>]) -> String {
-    let mut affected = BTreeMap::<_, usize>::new();
-    for of_artifact in concerns {
-        for kind in of_artifact.iter().map(Concern::kind).collect::<BTreeSet<_>>() {
-            *affected.entry(kind).or_default() += 1;
-        }
-    }
-    let caveats: Vec<_> =
-        affected.iter().map(|(kind, number)| format!("{} with {kind}", text::thousands(*number))).collect();
-    let caveats = caveats.join(" and ");
+fn summary(total: usize, refused: usize, allowed: usize) -> String {
     let count = text::count(total, "artifact");
-    let verdicts = match (refused, allowed) {
-        (0, 0) if caveats.is_empty() => format!("authenticated {count}: all trusted"),
-        (0, 0) => return format!("authenticated {count}: recorded as trusted, but {caveats}"),
+    match (refused, allowed) {
+        (0, 0) => format!("authenticated {count}: all trusted"),
         (0, _) => format!("authenticated {count}: {} not trusted but allowed", text::thousands(allowed)),
         (_, 0) => format!("{} of {count} NOT trusted", text::thousands(refused)),
         _ => format!(
@@ -347,38 +323,15 @@ fn summary(total: usize, refused: usize, allowed: usize, concerns: &[Vec<Concern
             text::thousands(refused),
             text::thousands(allowed)
         ),
-    };
-    if caveats.is_empty() { verdicts } else { format!("{verdicts}; {caveats}") }
-}
-
-/// The exit code does not show these, and scripts often discard stdout. Artifacts that share a concern share a warning.
-fn warn_of_concerns(session: &Session, rows: &[Finding], concerns: &[Vec<Concern>]) {
-    let mut affected = BTreeMap::<_, Vec<_>>::new();
-    for (row, of_artifact) in rows.iter().zip(concerns).filter(|(row, _)| row.outcome == Outcome::Passed) {
-        for concern in of_artifact {
-            affected.entry(&concern.description).or_default().push(&row.artifact.name);
-        }
-    }
-    for (description, names) in &affected {
-        let more = match names.len() - 1 {
-            0 => String::new(),
-            more => format!(" and {} more", text::thousands(more)),
-        };
-        session.output.warn(&text::line(&format!("{}{more}: {description}", names[0])));
-    }
-    if !affected.is_empty() {
-        session
-            .output
-            .hint("`quorate explain ARTIFACT` shows why; --components or --gate makes this a failure");
     }
 }
 
-/// The artifacts that do not pass or have concerns; if there are few, the others too.
-fn table(authentication: &Authentication, concerns: &[Vec<Concern>]) -> String {
+/// The artifacts that do not pass, with each further reason in a row of its own. If there are few, the others too.
+fn table(authentication: &Authentication) -> String {
     let rows = &authentication.findings;
     let mut table = Table::new(["STATUS", "NAME", "SIGNER (CLAIMED)", "WHY", "SHA-256"]);
-    for (Finding { artifact, assessment, component_of, outcome, .. }, concerns) in rows.iter().zip(concerns) {
-        if rows.len() > LISTED && *outcome == Outcome::Passed && concerns.is_empty() {
+    for Finding { artifact, assessment, component_of, outcome, refusals, .. } in rows {
+        if rows.len() > LISTED && *outcome == Outcome::Passed {
             continue;
         }
         table.row([
@@ -390,8 +343,11 @@ fn table(authentication: &Authentication, concerns: &[Vec<Concern>]) -> String {
             &assessment.reason,
             &artifact.key(),
         ]);
-        for Concern { description, .. } in concerns.iter().filter(|it| it.description != assessment.reason) {
-            table.row(["warning", &artifact.name, "", description, ""]);
+        for Refusal { reason, .. } in refusals.iter().skip(1).take(LISTED) {
+            table.row(["", "", "", reason, ""]);
+        }
+        if let Some(more) = refusals.len().checked_sub(LISTED + 1).filter(|more| *more > 0) {
+            table.row(["", "", "", &format!("and {}", text::count(more, "more reason")), ""]);
         }
     }
     for entry in &authentication.unchecked {
@@ -420,6 +376,7 @@ mod tests {
                 withdrawn_as: None,
                 advisory: None,
                 concerns: Vec::new(),
+                refusals: Vec::new(),
             }],
             unchecked: Vec::new(),
             not_trusted: "0".into(),

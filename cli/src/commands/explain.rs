@@ -3,13 +3,13 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use quorate_gate::{Gate, GatePolicy};
+use quorate_gate::Gate;
 use quorate_notary::rule::Profile;
-use quorate_notary::{Artifact, Notary, PackageRange};
+use quorate_notary::{Artifact, Notary, PackageRange, Requirements};
 
 use crate::args::{Global, hash_named};
 use crate::error::{CliError, Exit};
-use crate::gate::check_settings;
+use crate::gate::{check_settings, policy};
 use crate::output::json::Checkpoint;
 use crate::output::text;
 use crate::session::online;
@@ -52,7 +52,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    let policy = args.gate.as_deref().map(GatePolicy::read).transpose()?.unwrap_or_default();
+    let policy = policy(global, args.gate.as_deref(), &Requirements::default())?;
     check_settings(global, &policy)?;
     online(global, async |session| {
         let enforcement = policy.enforcement(false);

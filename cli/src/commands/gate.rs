@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use quorate_client::files::read_list;
+use quorate_gate::Decision;
 use quorate_gate::packages::{PackageFile, Repositories, apt, hash};
-use quorate_gate::{Decision, GatePolicy};
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
@@ -91,7 +91,8 @@ fn check(
             Err(refusal) => checks.refuse(Decision::refused(refusal)),
         }
     }
-    let policies = by_policy.keys().map(|path| GatePolicy::read(path)).collect::<Result<Vec<_>, _>>()?;
+    let policies =
+        by_policy.keys().map(|path| quorate_gate::read_policy(path)).collect::<Result<Vec<_>, _>>()?;
     // Unchecked packages need no connection settings.
     if by_policy.is_empty() {
         return Ok(());

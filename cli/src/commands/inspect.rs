@@ -40,7 +40,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     times: TimeRangeArgs,
 
-    /// Save the first SBOM attached to the artifact's latest record to this file
+    /// Save the SBOM that was last attached to the artifact to this file
     #[arg(long, value_name = "FILE")]
     save_sbom: Option<PathBuf>,
 
@@ -84,7 +84,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         if let Some(path) = &args.save_sbom {
             let sbom = notary.attached_sbom(&inspection).await?.ok_or_else(|| {
                 CliError::not_found(
-                    format!("no SBOM is attached to the latest record of {}", text::key(key)),
+                    format!("no SBOM is attached to {}", text::key(key)),
                     "`quorate notarize ARTIFACT --sbom FILE` attaches one",
                 )
             })?;
@@ -170,8 +170,8 @@ fn table(inspection: &Inspection, writes: &[(HistoryEntry, Option<Record>)]) -> 
         (_, Some(present)) => shown.push_str(&format!("status now: {}\n", present.status.word())),
         (_, None) => {}
     }
-    for concern in inspection.finding.iter().flat_map(|finding| &finding.concerns) {
-        shown.push_str(&format!("warning: {}\n", text::line(&concern.description)));
+    for refusal in inspection.finding.iter().flat_map(|finding| finding.refusals.iter().skip(1)) {
+        shown.push_str(&format!("also: {}\n", text::line(&refusal.reason)));
     }
     if let Some(newest) = present.as_ref().or_else(|| writes.iter().find_map(|(_, record)| record.as_ref())) {
         shown.push_str(&format!(

@@ -84,6 +84,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         let watch = Stopwatch::start();
         let artifacts = args.artifacts.hash(session.output).await?;
         let options = NotarizeOptions {
+            idempotency_key: None,
             claim: args.record.claim(),
             sbom: None,
             receipt_dir: args.receipt_dir.clone(),

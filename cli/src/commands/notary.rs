@@ -1,7 +1,7 @@
 //! `quorate notary`: settings and maintenance of a ledger that holds artifacts.
 
 use clap::Subcommand;
-use quorate_notary::RetrustPolicy;
+use quorate_client::ReadOptions;
 use quorate_sigstore::{Error as SigstoreError, Log};
 use serde::Serialize;
 
@@ -13,8 +13,7 @@ use crate::session::{Session, online};
 
 /// Configure and migrate a ledger that holds artifacts
 #[derive(Debug, clap::Args)]
-#[command(after_help = "  quorate notary settings --ledger builds --retrust explicit
-  quorate notary migrate --ledger builds --dry-run")]
+#[command(after_help = "  quorate notary migrate --ledger builds --dry-run")]
 pub(crate) struct Args {
     #[command(subcommand)]
     command: Command,
@@ -22,16 +21,14 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Show or change how the ledger treats untrusted artifacts
+    /// Show how the ledger treats untrusted artifacts
     #[command(after_help = "\
-Clients enforce this setting to prevent accidents, such as a notary restoring trust in an artifact
-by recording it again. It does not restrict a principal that may lift an untrust. To restrict a
-build, give it the role builder, which can neither lift an untrust nor change this setting.
+Every ledger requires --retrust for a lift, and the nodes accept one only from a notary or an
+administrator.
 
-  quorate notary settings --ledger builds
-  quorate notary settings --ledger builds --retrust explicit")]
+  quorate notary settings --ledger builds")]
     Settings {
-        /// What happens when an untrusted artifact is notarized without --retrust
+        /// Fail unless the ledger treats an untrusted artifact this way when it is notarized without --retrust
         #[arg(long, value_name = "POLICY")]
         retrust: Option<Retrust>,
     },
@@ -58,8 +55,6 @@ If the ledger holds a Sigstore log, the migration also seals the log's signers.
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 enum Retrust {
-    /// Record the artifact as trusted and print a warning (the default)
-    Warn,
     /// Fail without writing anything
     Explicit,
 }
@@ -88,20 +83,15 @@ struct Migrated {
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     online(global, async |session| match args.command {
-        Command::Settings { retrust } => settings(session, retrust).await,
+        Command::Settings { retrust: None | Some(Retrust::Explicit) } => settings(session).await,
         Command::Migrate { dry_run } => migrate(session, dry_run).await,
     })
 }
 
-async fn settings(session: &Session, retrust: Option<Retrust>) -> Result<Exit, CliError> {
-    let notary = session.notary();
-    match retrust {
-        Some(Retrust::Warn) => notary.set_retrust_policy(RetrustPolicy::Warn).await?,
-        Some(Retrust::Explicit) => notary.set_retrust_policy(RetrustPolicy::Explicit).await?,
-        None => {}
-    }
-    let document =
-        Settings { ledger: session.ledger_name.clone(), retrust: notary.retrust_policy().await?.word() };
+async fn settings(session: &Session) -> Result<Exit, CliError> {
+    // A mistyped ledger must not look like one that is safe.
+    session.ledger.current_checkpoint(ReadOptions::new()).await?;
+    let document = Settings { ledger: session.ledger_name.clone(), retrust: "explicit" };
     session.output.result("notary_settings", &document, |it| format!("retrust: {}\n", it.retrust))
 }
 

@@ -48,11 +48,6 @@ impl From<Error> for CliError {
                 Self::message(Exit::NotFound, error, "nothing was changed")
             }
             Error::Advisory(_) => Self::usage(error.to_string(), "nothing was changed"),
-            Error::CannotCheckUntrusts => Self::message(
-                Exit::Error,
-                error,
-                "use a key with the role builder or notary (`quorate access grant`)",
-            ),
             Error::SbomChanged(_) => Self::unverified(
                 error,
                 "`quorate history KEY` shows when; `quorate notarize ARTIFACT --sbom FILE` attaches it again",
@@ -121,6 +116,9 @@ fn source_error(error: &SourceError) -> CliError {
         }
         SourceError::SpecialFileInDirectory(_) => "leave it out with --exclude",
         SourceError::EmptyDirectory(_) => "check the path",
+        SourceError::UnreadablePackage { sha256, .. } => &format!(
+            "download or build it again; to name only its bytes, give hash:{sha256}, and in a directory use --exclude"
+        ),
         SourceError::EmptySbom(_) => "check what the tool that generated it scanned",
         SourceError::Sbom { .. } => {
             "give CycloneDX as JSON or XML, or SPDX as JSON, YAML or tag-value; it may be inside an attestation"

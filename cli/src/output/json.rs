@@ -323,7 +323,7 @@ pub(crate) struct Artifact {
     pub(crate) name: String,
     pub(crate) artifact: &'static str,
     pub(crate) sha256: String,
-    /// `trusted`, `untrusted`, `unsupported`, `unknown` or `other_signer`; `invalid` if the ledger holds something else under
+    /// `trusted`, `untrusted`, `unsupported`, `unknown` or `other_author`; `invalid` if the ledger holds something else under
     /// the artifact's key.
     pub(crate) status: &'static str,
     /// Who recorded it, by their own claim.

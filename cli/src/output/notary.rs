@@ -68,7 +68,7 @@ fn message(notice: &Notice) -> String {
             "git in {}: {message} Write refs/tags/NAME for the tag, refs/heads/NAME for the branch.",
             repository.display()
         ),
-        Notice::UnversionedPackage(url) => format!("{url} does not stand for all versions: add @VERSION"),
+        Notice::UnversionedPackage(url) => format!("{url} has no version, and does not stand for all versions"),
         Notice::UnusedExclude(pattern) => {
             format!("--exclude '{pattern}' left nothing out: no file or directory has this name or path")
         }
@@ -104,12 +104,6 @@ fn message(notice: &Notice) -> String {
             text::line(sbom),
             text::line(component)
         ),
-        Notice::UntrustLifted { name, was, now } => format!(
-            "{} was {}, and is now recorded as {}; `quorate notary settings --retrust explicit` makes this an error",
-            text::line(name),
-            was.word(),
-            now.word()
-        ),
         Notice::StillWithdrawn { name, withdrawal } => still_withdrawn(&text::line(name), withdrawal),
         Notice::AliasDropped { name, withdrawal } => format!(
             "{} is no longer linked to {}, which stays {}",
@@ -120,10 +114,6 @@ fn message(notice: &Notice) -> String {
         Notice::FirstRange => "this is the ledger's first version range, and clients of earlier releases do not see ranges: add \
              requires = [\"ranges\"] to each gate policy, which makes their gates refuse everything until they are upgraded"
             .to_owned(),
-        Notice::WrittenUnchecked(count) => format!(
-            "wrote {} without checking for an untrust or storing other identities: that needs the role builder or notary",
-            text::count(*count, "record")
-        ),
     }
 }
 

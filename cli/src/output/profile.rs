@@ -36,11 +36,6 @@ impl Concern {
             description: concern.description.clone(),
         }
     }
-
-    /// Names the kind of concern, to follow "with" or "has".
-    pub(crate) const fn kind(&self) -> &'static str {
-        if self.component.is_some() { "an untrusted component" } else { "an unreadable document" }
-    }
 }
 
 impl Document {
@@ -64,7 +59,7 @@ impl Document {
                 let listed = sbom.reviews.iter().filter(|review| !review.artifact.is_sbom_subject());
                 row.components = Some((listed.count() + sbom.unnamed.len()).to_string());
             }
-            Contents::Other(predicate_type) => row.predicate_type = Some(predicate_type.clone()),
+            Contents::Other(predicate) => row.predicate_type = Some(predicate.kind.clone()),
             Contents::Unparsable(problem) | Contents::Lost(problem) => row.problem = Some(problem.clone()),
         }
         row

@@ -5,16 +5,13 @@ use std::path::PathBuf;
 
 use pyo3::exceptions::{PyOSError, PyValueError};
 use pyo3::prelude::*;
-use quorate_gate::{ConfigError, Decision, Enforcement, Error, Gate, Refusal};
-use quorate_notary::Outcome;
+use quorate_gate::{ConfigError, Decision, Enforcement, Error, Gate};
 
 use crate::calls::Call;
 use crate::errors::gate_to_python;
 use crate::ledger::Ledger;
-use crate::verdicts::hash;
+use crate::verdicts::{RefusalRow, hash, refusal};
 
-/// The rule, the reason, what to do next, and the verdict.
-type RefusalRow = (&'static str, String, String, &'static str);
 /// The name, the digest, whether the artifact is allowed, and its refusals.
 type DecisionRow = (String, Option<String>, bool, Vec<RefusalRow>);
 
@@ -29,12 +26,12 @@ impl GatePolicy {
         let invalid = |problem: String| {
             PyValueError::new_err(format!("the gate policy is invalid: {}", problem.trim_end()))
         };
-        quorate_gate::GatePolicy::parse(text).map(Self).map_err(invalid)
+        quorate_gate::parse_policy(text).map(Self).map_err(invalid)
     }
 
     #[staticmethod]
     fn read(path: PathBuf) -> PyResult<Self> {
-        quorate_gate::GatePolicy::read(&path).map(Self).map_err(|error| match error {
+        quorate_gate::read_policy(&path).map(Self).map_err(|error| match error {
             ConfigError::File(_) => PyOSError::new_err(error.to_string()),
             ConfigError::Invalid { .. } => PyValueError::new_err(error.to_string()),
         })
@@ -74,11 +71,3 @@ fn decision(decision: Decision, enforcement: Enforcement) -> DecisionRow {
     (decision.name, sha256, is_allowed, decision.refusals.into_iter().map(refusal).collect())
 }
 
-fn refusal(Refusal { rule, reason, next, outcome, .. }: Refusal) -> RefusalRow {
-    let verdict = match outcome {
-        Outcome::Untrusted => "untrusted",
-        Outcome::Unsupported => "unsupported",
-        Outcome::Unknown | Outcome::Passed => "unknown",
-    };
-    (rule.word(), reason, next, verdict)
-}

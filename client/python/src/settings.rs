@@ -17,11 +17,11 @@ pub(crate) fn variable(py: Python<'_>, name: &str) -> PyResult<Option<OsString>>
     variable.read().map_err(|error| config_error(py, error))
 }
 
-/// The ledger of callers that name none.
+/// The ledger of callers that name none. `saved` is that of the context.
 #[pyfunction]
-pub(crate) fn default_ledger(py: Python<'_>) -> PyResult<String> {
+pub(crate) fn default_ledger(py: Python<'_>, saved: Option<String>) -> PyResult<String> {
     let named = variables::ledger().map_err(|error| config_error(py, error))?;
-    Ok(named.map_or_else(|| DEFAULT_LEDGER.to_owned(), |name| name.to_string()))
+    Ok(named.map(|name| name.to_string()).or(saved).unwrap_or_else(|| DEFAULT_LEDGER.to_owned()))
 }
 
 /// The fields of a [`Context`], as a dictionary.
@@ -35,6 +35,7 @@ pub(crate) struct Saved {
     api_key_file: Option<PathBuf>,
     trust_dir: Option<PathBuf>,
     plaintext: bool,
+    ledger: Option<String>,
 }
 
 /// The context with this name in `file`, or the default one. The other arguments are the settings that override it: if they
@@ -52,7 +53,10 @@ pub(crate) fn saved_context(
     let contexts = file.map_or_else(|| Ok(Contexts::default()), |file| Contexts::load(&file));
     let base = contexts.and_then(|contexts| overrides.base(&contexts));
     // Without `..`, so that a new field cannot be forgotten here.
-    let (Context { endpoints, policy, cacert, cert, cert_key, api_key_file, trust_dir, plaintext }, _) =
-        base.map_err(|error| config_error(py, error))?;
-    Ok(Saved { endpoints, policy, cacert, cert, cert_key, api_key_file, trust_dir, plaintext })
+    let (
+        Context { endpoints, policy, cacert, cert, cert_key, api_key_file, trust_dir, plaintext, ledger },
+        _,
+    ) = base.map_err(|error| config_error(py, error))?;
+    let ledger = ledger.map(|name| name.to_string());
+    Ok(Saved { endpoints, policy, cacert, cert, cert_key, api_key_file, trust_dir, plaintext, ledger })
 }

@@ -7,14 +7,18 @@ use pyo3::prelude::*;
 use quorate_client::Hash;
 use quorate_notary::rule::Concern;
 use quorate_notary::{
-    Artifact, Artifacts, Claim, Error, Finding, Notary, Notice, Record, Requirements, Review, Source, Status,
-    Verdict,
+    Artifact, Artifacts, Claim, Error, Finding, Notary, Notice, Record, Requirements, Source,
+    Verdict, awaits_acceptance,
 };
+use quorate_verdict::{GatePolicy, Outcome, Refusal, Support, evaluate};
 
 use crate::calls::Call;
 use crate::errors::notary_to_python;
 use crate::ledger::Ledger;
 use crate::notary::Commit;
+
+/// The rule, the reason, what to do next, and the verdict.
+pub(crate) type RefusalRow = (&'static str, String, String, &'static str);
 
 /// Authenticates artifacts that are named as on the command line. The result is whether all passed, and the findings.
 #[pyfunction]
@@ -39,7 +43,7 @@ pub(crate) fn authenticate(
         let result = notary.authenticate(&hash(&names).await?, &requirements).await?;
         let passed = result.passed();
         let checked =
-            result.findings.into_iter().map(|Finding { artifact, assessment, concerns, .. }| {
+            result.findings.into_iter().map(|Finding { artifact, assessment, concerns, refusals, .. }| {
                 let concerns: Vec<_> = concerns.into_iter().map(concern).collect();
                 let sha256 = Some(artifact.key());
                 (
@@ -49,12 +53,13 @@ pub(crate) fn authenticate(
                     assessment.reason,
                     concerns,
                     assessment.advisory,
+                    refusals.into_iter().map(refusal).collect::<Vec<_>>(),
                 )
             });
         let unchecked = result
             .unchecked
             .into_iter()
-            .map(|it| (it.path.display().to_string(), None, "unchecked", it.reason, Vec::new(), None));
+            .map(|it| (it.path.display().to_string(), None, "unchecked", it.reason, Vec::new(), None, Vec::new()));
         Ok((passed, checked.chain(unchecked).collect::<Vec<_>>()))
     };
     Ok(Call::raising(work, notary_to_python))
@@ -64,6 +69,15 @@ pub(crate) fn authenticate(
 pub(crate) async fn hash(names: &[OsString]) -> Result<Artifacts, Error> {
     let sources = names.iter().map(Source::parse).collect::<Result<Vec<_>, _>>()?;
     Artifacts::hash(sources).await
+}
+
+pub(crate) fn refusal(Refusal { rule, reason, next, outcome, .. }: Refusal) -> RefusalRow {
+    let verdict = match outcome {
+        Outcome::Untrusted => "untrusted",
+        Outcome::Unsupported => "unsupported",
+        Outcome::Unknown | Outcome::Passed => "unknown",
+    };
+    (rule.word(), reason, next, verdict)
 }
 
 fn concern(concern: Concern) -> (Option<String>, Option<String>, &'static str, String, Option<String>) {
@@ -105,26 +119,29 @@ pub(crate) fn withdraw(
 /// counts, why the artifact is not trusted, and the values other than records that the caller must still check.
 #[pyfunction]
 pub(crate) fn review(py: Python<'_>, ledger: &Ledger, key: &str, commit: Option<&Commit>) -> PyResult<Call> {
-    let notary = Notary::new(ledger.open(py)?);
+    let ledger = ledger.open(py)?;
     let artifact = artifact(key, commit)?;
     let work = async move {
-        let review = notary.review(&[artifact]).await?.pop();
-        let review = review.ok_or_else(|| Error::Internal("the artifact was not reviewed".to_owned()))?;
-        let index = review.own.written.map(|(index, _)| index.get());
-        Ok((index, problem(&review), review.own.free_form_values))
+        let profile = Notary::new(ledger.clone()).examine(&[artifact]).await?.pop();
+        let mut profile = profile.ok_or_else(|| Error::Internal("the artifact was not examined".to_owned()))?;
+        // As in `immudb_wrapper`, a value need not be a record.
+        let free_form = std::mem::take(&mut profile.review.own.free_form_values);
+        if !free_form.is_empty() {
+            profile.review.own.verdict = Verdict::Trusted;
+        }
+        let mut decision = evaluate(&GatePolicy::default(), &profile, &Support::default());
+        if awaits_acceptance(ledger.client()).await? {
+            decision.await_acceptance();
+        }
+        let own = &profile.review.own;
+        let problem = if own.verdict == Verdict::Invalid && own.recorded_as.is_none() {
+            Some("its value is not a record, which does not lift the untrust before it".to_owned())
+        } else {
+            decision.refusals.into_iter().next().map(|refusal| refusal.reason)
+        };
+        Ok((own.written.map(|(index, _)| index.get()), problem, free_form))
     };
     Ok(Call::raising(work, notary_to_python))
-}
-
-/// As in `immudb_wrapper`, a value need not be a record.
-fn problem(Review { own, withdrawal, .. }: &Review) -> Option<String> {
-    if own.verdict == Verdict::Trusted || !own.free_form_values.is_empty() {
-        return withdrawal.as_ref().map(|it| format!("it is {} {}", it.verdict.word(), it.reason));
-    }
-    if own.verdict == Verdict::Invalid && own.recorded_as.is_none() {
-        return Some("its value is not a record, which does not lift the untrust before it".to_owned());
-    }
-    Some(format!("it is {}: {}", own.verdict.word(), own.reason))
 }
 
 /// Writes values under the keys of artifacts. The result is the log index, revision and time of the last one, and warnings.
@@ -159,13 +176,6 @@ fn artifact(key: &str, commit: Option<&Commit>) -> PyResult<Artifact> {
 
 fn warning(notice: &Notice) -> Option<String> {
     match notice {
-        Notice::UntrustLifted { name, was, now: Status::Unsupported } => {
-            Some(format!("{name} was {}, and is now only unsupported", was.word()))
-        }
-        Notice::UntrustLifted { name, was, .. } => Some(format!(
-            "{name} was {}, and is now recorded as trusted; pass retrust=True if that is intended",
-            was.word()
-        )),
         Notice::StillWithdrawn { name, withdrawal } => {
             Some(format!("{name} stays {} as {}", withdrawal.verdict.word(), withdrawal.identity))
         }
@@ -174,9 +184,6 @@ fn warning(notice: &Notice) -> Option<String> {
             withdrawal.identity,
             withdrawal.verdict.word()
         )),
-        Notice::WrittenUnchecked(_) => Some(
-            "a record was replaced without checking for an untrust: that needs the role notary".to_owned(),
-        ),
         Notice::UnversionedPackage(name) => {
             Some(format!("{name} has no version, so it covers no numbered version; write {name}@* for all of them"))
         }

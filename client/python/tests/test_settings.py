@@ -70,6 +70,16 @@ def saved(cluster: Cluster, tmp_path: Path) -> None:
 
 
 @pytest.mark.usefixtures("saved")
+def test_a_context_remembers_its_ledger(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert quorate.Client().ledger().name == "default"
+    with (tmp_path / "quorate/contexts.toml").open("a") as file:
+        file.write('ledger = "builds"\n')
+    assert quorate.Client().ledger().name == quorate.aio.Client("a").ledger().name == "builds"
+    monkeypatch.setenv("QUORATE_LEDGER", "packages")
+    assert quorate.Client().ledger().name == "packages"
+
+
+@pytest.mark.usefixtures("saved")
 @pytest.mark.parametrize("context", [None, "a"])
 def test_variables_for_ledger_trust_and_timeout(context: str | None, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("QUORATE_LEDGER", "packages")

@@ -26,7 +26,8 @@ families! {
     NAME_ALIAS: "notary/name/" "HASH", "notary", Protected(ALIAS_LOST);
     RANGE: "notary/range/" "HASH", "notary", Protected("every version of the package is invalid until that transaction is retracted");
     MIGRATED: "notary/migrated" "", "notary", Protected("the ledger counts as not migrated");
-    EXPLICIT_RETRUST: "notary/explicit-retrust" "", "notary", Protected("the setting stays in force");
+    INDEXED: "notary/indexed" "", "notary", Protected("checks are slower until the next record is written");
+    EXPLICIT_RETRUST: "notary/explicit-retrust" "", "notary", Protected("none, because a lift always needs --retrust");
     SEAL: "_seal/" "KEY", "nodes", Protected("none, because the key stays sealed");
     RETRACTIONS: "_privileged/notary/retractions" "", "notary", Protected("every trusted artifact becomes invalid until that transaction is retracted");
     RETRACTION_REASON: "_privileged/notary/reason" "", "notary", Protected("the reason is lost, and the retraction stays in force");

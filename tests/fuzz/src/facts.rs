@@ -2,6 +2,7 @@
 //!
 //! Each line of an input is the start of a key, a space, and a value. It is one write to every key that starts like that.
 
+use quorate_core::mark::Authority;
 use quorate_core::{
     hash::{Hash, sha256},
     position::{LogIndex, Revision},
@@ -67,6 +68,9 @@ fn is_untrusted(artifact: &Artifact, lines: &str) -> bool {
             let key = format!("{}{}", Facts::attestation_prefix(&subject), sha256(&[ATTESTATION]));
             facts.add_attestations(&subject, (!history(&key, lines).is_empty()).then_some(&key));
         }
+        for index in needs.transactions {
+            facts.add_transaction(index, None, Authority::Lift);
+        }
         for file in needs.files {
             facts.add_file(ParsedFile::new(file, ATTESTATION));
         }
@@ -86,6 +90,7 @@ fn history(key: &str, lines: &str) -> Vec<Write> {
                 value: value.to_owned().into(),
                 is_amendment: index % 2 == 0,
                 has_lapsed: false,
+                authority: None,
             },
         };
         let revision = Revision::new(writes.len() as u64 + 1);

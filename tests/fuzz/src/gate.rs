@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
+use quorate_gate::Enforcement;
 use quorate_gate::packages::apt::Transaction;
 use quorate_gate::packages::{PackageFile, Repositories};
-use quorate_gate::{Enforcement};
 use serde_json::json;
 
 use crate::target::Target;

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_client::{Grant, Issuer};
-use quorate_notary::RetrustPolicy;
 use quorate_sigstore::RuleDefinition;
 
 /// What a cluster should have. Everything is keyed by name.
@@ -11,8 +10,8 @@ use quorate_sigstore::RuleDefinition;
 pub struct Declaration {
     /// The name of the only cluster that it may be applied to.
     pub cluster: Option<String>,
-    /// The ledgers, each with its retrust policy unless that is left as it is.
-    pub ledgers: BTreeMap<String, Option<RetrustPolicy>>,
+    /// The names of the ledgers.
+    pub ledgers: BTreeSet<String>,
     /// The trails.
     pub trails: BTreeSet<String>,
     /// The roles of each principal, without those that follow from a role on a trail.

@@ -6,7 +6,6 @@ use futures::{StreamExt as _, stream};
 use pem::{EncodeConfig, LineEnding, Pem};
 use quorate_client::{Client, Grant, Issuer, LedgerInfo, LoginRule};
 use quorate_core::login::validate_key_set;
-use quorate_notary::{Notary, RetrustPolicy};
 use quorate_sigstore::{Log, RuleDefinition};
 use quorate_trail::names;
 
@@ -92,14 +91,11 @@ async fn read_ledgers(
     let reads: Vec<_> = ledgers
         .iter()
         .filter(is_listed)
-        .map(async |LedgerInfo { name, .. }| {
-            let retrust = Notary::new(client.ledger(name)).retrust_policy().await;
-            (name, (retrust, read_signers(client, ledgers, name).await))
-        })
+        .map(async |LedgerInfo { name, .. }| (name, read_signers(client, ledgers, name).await))
         .collect();
     let found: BTreeMap<_, _> = stream::iter(reads).buffered(CONCURRENT_READS).collect().await;
-    for (name, (retrust, signers)) in found {
-        declaration.ledgers.insert(name.clone(), Some(retrust?).filter(|it| *it != RetrustPolicy::Warn));
+    for (name, signers) in found {
+        declaration.ledgers.insert(name.clone());
         match signers {
             Ok(Some((_, signers))) => {
                 if signers.untrusted().next().is_some() {
@@ -122,9 +118,7 @@ impl Declaration {
     /// The text that [`Self::parse`] reads back. A serialiser would give each role and rule a table of its own, which is hard to review.
     pub fn to_toml(&self) -> String {
         let mut tables: Vec<String> = self.cluster.iter().map(|name| assign("cluster", name)).collect();
-        for (name, retrust) in &self.ledgers {
-            tables.push(table("ledgers", name, [assign("retrust", retrust.map_or("", RetrustPolicy::word))]));
-        }
+        tables.extend(self.ledgers.iter().map(|name| table("ledgers", name, [])));
         tables.extend(self.trails.iter().map(|name| table("trails", name, [])));
         for (name, grants) in &self.principals {
             tables.push(table("principals", name, [list("roles", grants.iter().map(role))]));

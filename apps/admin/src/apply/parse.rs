@@ -9,7 +9,6 @@ use quorate_core::access::Role;
 use quorate_core::hardening::SystemRecords;
 use quorate_core::login::validate_key_set;
 use quorate_core::name::{ClusterId, ClusterOrigin, LedgerName};
-use quorate_notary::RetrustPolicy;
 use quorate_proto::convert::access_records;
 use quorate_sigstore::{Log, RuleDefinition, Signers, TrustedRoot, read_public_key};
 use quorate_trail::names;
@@ -30,8 +29,8 @@ impl Declaration {
         let file: File = toml::from_str(text).map_err(|error| source.explain(&error))?;
         let mut declaration = Self::default();
         for entry in &file.ledgers {
-            let (name, retrust) = source.ledger(entry)?;
-            source.once(&entry.name, declaration.ledgers.insert(name, retrust).is_none())?;
+            let name = source.ledger(entry)?;
+            source.once(&entry.name, declaration.ledgers.insert(name))?;
         }
         for entry in &file.trails {
             names::check(entry.name.get_ref()).map_err(source.at(&entry.name))?;
@@ -131,15 +130,13 @@ impl Source<'_> {
         Ok(name.get_ref().clone())
     }
 
-    fn ledger(&self, entry: &LedgerEntry) -> Result<(String, Option<RetrustPolicy>)> {
-        let policies = [RetrustPolicy::Warn, RetrustPolicy::Explicit];
-        let retrust = entry.retrust.as_ref().map(|word| {
-            let found = policies.into_iter().find(|policy| policy.word() == word.get_ref());
-            found.ok_or_else(|| {
-                self.error(word, unknown("value", word.get_ref(), &policies.map(RetrustPolicy::word)))
-            })
-        });
-        Ok((self.ledger_name(&entry.name)?, retrust.transpose()?))
+    fn ledger(&self, entry: &LedgerEntry) -> Result<String> {
+        match &entry.retrust {
+            Some(word) if word.get_ref() != "explicit" => {
+                Err(self.error(word, unknown("value", word.get_ref(), &["explicit"])))
+            }
+            _ => self.ledger_name(&entry.name),
+        }
     }
 
     fn principal(&self, entry: &PrincipalEntry) -> Result<Principal> {

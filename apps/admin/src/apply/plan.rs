@@ -7,7 +7,6 @@ use quorate_client::{Access, AccessChange, Client, LedgerInfo};
 use quorate_config::nearest;
 use quorate_core::hardening::SystemRecords;
 use quorate_core::login::issuer_key;
-use quorate_notary::{Notary, RetrustPolicy};
 use quorate_sigstore::{Log, Signers};
 use quorate_trail::names;
 
@@ -55,7 +54,6 @@ pub(super) enum Step {
     CreateLedger(String),
     CreateTrail(String),
     ChangeAccess(AccessChange),
-    SetRetrust(String, RetrustPolicy),
     ChangeSigners { log: String, from: Signers, to: Signers },
 }
 
@@ -106,12 +104,11 @@ impl Reconciler<'_> {
         }
 
         let wanted: BTreeSet<&String> =
-            declaration.ledgers.keys().chain(declaration.signers.keys()).collect();
+            declaration.ledgers.iter().chain(declaration.signers.keys()).collect();
         for name in wanted.into_iter().filter(|name| find(&ledgers, name).is_none()) {
             plan.push(Step::CreateLedger(name.clone()), vec![Change::create(Kind::Ledger, name)]);
         }
         let trails = Box::pin(self.plan_trails(&ledgers, &mut plan)).await?;
-        Box::pin(self.plan_retrust(&ledgers, &mut plan)).await?;
         Box::pin(self.plan_signers(&ledgers, &mut plan)).await?;
         // Last, so that nobody gets a role before the restrictions that go with it are in force.
         Box::pin(self.plan_access(&trails, records.as_ref(), &mut plan)).await?;
@@ -151,33 +148,11 @@ impl Reconciler<'_> {
         Ok(trails)
     }
 
-    async fn plan_retrust(&self, ledgers: &[LedgerInfo], plan: &mut Plan) -> Result<(), ApplyError> {
-        for (name, wanted) in &self.declaration.ledgers {
-            let Some(wanted) = *wanted else { continue };
-            let current = match find(ledgers, name) {
-                Some(ledger) if ledger.archive.is_some() => continue,
-                Some(_) => Notary::new(self.client.ledger(name)).retrust_policy().await?,
-                None => RetrustPolicy::Warn,
-            };
-            if current != wanted {
-                let mut change =
-                    Change::new(Action::Add, Kind::Ledger, name, format!("retrust {}", wanted.word()));
-                change.restores_revoked = wanted == RetrustPolicy::Warn;
-                plan.push_unless_frozen(
-                    find(ledgers, name),
-                    Step::SetRetrust(name.clone(), wanted),
-                    vec![change],
-                );
-            }
-        }
-        Ok(())
-    }
-
     async fn plan_signers(&self, ledgers: &[LedgerInfo], plan: &mut Plan) -> Result<(), ApplyError> {
         let Declaration { signers: declared, ledgers: declared_ledgers, .. } = self.declaration;
         let mut logs: BTreeSet<&str> = declared.keys().map(String::as_str).collect();
         if self.options.undeclared != Undeclared::Ignore {
-            logs.extend(declared_ledgers.keys().map(String::as_str).chain([Log::DEFAULT_LEDGER]));
+            logs.extend(declared_ledgers.iter().map(String::as_str).chain([Log::DEFAULT_LEDGER]));
         }
         let reads: Vec<_> = logs.iter().map(|log| read_signers(self.client, ledgers, log)).collect();
         let found: Vec<_> = stream::iter(reads).buffered(CONCURRENT_READS).collect().await;
@@ -253,7 +228,7 @@ impl Reconciler<'_> {
         let Declaration { ledgers: declared, trails, signers, principals, .. } = self.declaration;
         let existing = ledgers.iter().map(|ledger| &ledger.name);
         let known: Vec<_> =
-            existing.chain(declared.keys()).chain(trails).chain(signers.keys()).map(String::as_str).collect();
+            existing.chain(declared).chain(trails).chain(signers.keys()).map(String::as_str).collect();
         let mut warnings = Vec::new();
         for (name, grants) in principals {
             for ledger in grants.iter().map(|grant| grant.ledger.as_str()) {

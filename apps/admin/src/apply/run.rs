@@ -1,6 +1,5 @@
 //! Executes plans until the cluster matches the declaration.
 
-use quorate_notary::Notary;
 use quorate_sigstore::SignerRegistry;
 
 use super::change::Change;
@@ -52,9 +51,6 @@ impl Reconciler<'_> {
         match step {
             Step::CreateLedger(name) => drop(trail::create_ledger(client, &name).await?),
             Step::CreateTrail(name) => drop(trail::create_ledgers(client, &name).await?),
-            Step::SetRetrust(name, policy) => {
-                Notary::new(client.ledger(&name)).set_retrust_policy(policy).await?
-            }
             Step::ChangeAccess(change) => match client.change_access(change).await {
                 Err(error) if is_retryable(&error) => return Ok(false),
                 written => drop(written?),

@@ -6,6 +6,7 @@ use prost::Message as _;
 use quorate_archive::{Archive, ArchiveError, ArchivedLedger, Transaction};
 use quorate_client::{Client, Lineage, LineageLedger, LogIndex};
 use quorate_core::lineage::LINEAGE_PREFIX;
+use quorate_core::mark::Authority;
 use quorate_core::name::LedgerName;
 use quorate_core::tree::Frontier;
 use quorate_notary::rule::{LoggedOperation, LostLog};
@@ -135,6 +136,9 @@ impl LostLog for SourceLedger<'_> {
                 each(LoggedOperation {
                     index: transaction.index(),
                     time: transaction.leaf().time,
+                    unmarked: (**transaction.meta_salt())
+                        .try_into()
+                        .map_or(Authority::None, |salt| Authority::of_unmarked(&salt)),
                     operation,
                     content,
                 });

@@ -2,15 +2,8 @@
 
 use std::path::PathBuf;
 
-use futures::{StreamExt as _, TryStreamExt as _};
-use quorate_client::files::FileError;
 use quorate_notary::{Artifacts, Error, Identity, Package, Source, SourceError};
 use serde::Deserialize;
-
-use super::source;
-
-/// How many files are asked for their source package at once. For a Debian package, that starts a process.
-const CONCURRENT_READS: usize = 8;
 
 /// Stands for the repository of a file that was named directly.
 pub(super) const LOCAL: &str = "local";
@@ -35,8 +28,8 @@ pub struct PackageFile {
     pub repositories: Vec<String>,
 }
 
-/// Hashes package files. Each also gets its package URL and that of its source package as identities, so an untrust of either stops
-/// a file that has no record. Debian packages need `dpkg-deb`.
+/// Hashes package files. Besides the packages that its own metadata names, each is the package that its package manager takes it
+/// for, so an untrust of any of them stops a file that has no record.
 pub async fn hash(files: &[&PackageFile]) -> Result<Artifacts, Error> {
     // A directory would yield several artifacts, and the names would no longer line up.
     if let Some(file) = files.iter().find(|file| file.path.is_dir()) {
@@ -44,23 +37,13 @@ pub async fn hash(files: &[&PackageFile]) -> Result<Artifacts, Error> {
     }
     let sources: Vec<_> = files.iter().map(|file| Source::Path(file.path.clone())).collect();
     let mut artifacts = Artifacts::hash(sources).await?.all().to_vec();
-    let reads: Vec<_> = files.iter().map(|file| read_source(file.path.clone())).collect();
-    let stated: Vec<_> = futures::stream::iter(reads).buffered(CONCURRENT_READS).try_collect().await?;
-    for ((artifact, PackageFile { kind, name, version, .. }), stated) in
-        artifacts.iter_mut().zip(files).zip(stated)
-    {
+    for (artifact, PackageFile { kind, name, version, .. }) in artifacts.iter_mut().zip(files) {
         let package = Package::of_distribution(kind, name, version)
             .ok_or_else(|| SourceError::InvalidPackage(format!("pkg:{kind}/{name}@{version}")))?;
-        let source = package.source(&stated);
-        artifact.aliases.extend([package].into_iter().chain(source).map(Identity::Package));
+        let package = Identity::Package(package);
+        if !artifact.aliases.contains(&package) {
+            artifact.aliases.push(package);
+        }
     }
     Ok(artifacts.into())
-}
-
-async fn read_source(path: PathBuf) -> Result<String, FileError> {
-    let failed = FileError::io("find the source package of", path.clone());
-    tokio::task::spawn_blocking(move || source::read(&path))
-        .await
-        .unwrap_or_else(|error| Err(error.into()))
-        .map_err(failed)
 }

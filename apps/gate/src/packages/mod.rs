@@ -3,9 +3,7 @@
 pub mod apt;
 mod file;
 mod repositories;
-mod source;
 mod uri;
 
 pub use file::{PackageFile, hash};
 pub use repositories::Repositories;
-pub use source::source_rpm;

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use quorate_sigstore::matches_wildcard;
+use quorate_verdict::gate::{Refusal, Rule};
+use quorate_verdict::matches_wildcard;
 use serde::Deserialize;
 
 use super::file::{LOCAL, PackageFile, UNKNOWN};
 use super::uri::{Uri, redact};
-use crate::decision::{Refusal, Rule};
 use crate::error::ConfigError;
 
 /// In place of a policy file: the repository is not checked.

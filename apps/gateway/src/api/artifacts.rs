@@ -6,8 +6,8 @@ use std::fmt::Display;
 use quorate_client::{Hash, LogIndex};
 use quorate_notary::rule::Concern;
 use quorate_notary::{
-    AdvisoryError, Artifact, Artifacts, Assessment, Claim, Error as NotaryError, Finding, Kind, Notary,
-    Notice, Package, PackageRange, Record, Recorded, Requirements, Status,
+    AdvisoryError, Artifact, Artifacts, Assessment, Claim, Error as NotaryError, Finding, Kind,
+    NotarizeOptions, Notary, Notice, Package, PackageRange, Record, Recorded, Requirements, Status,
 };
 use quorate_sigstore::{Log, Search, SignerId};
 use serde::Deserialize;
@@ -110,11 +110,11 @@ fn spell_ranges(artifacts: &mut [Object<Named>], status: Status) -> Result<(), P
 }
 
 /// Each record has its own copy of the claim, so their total size is checked as they are built.
-fn records(
+fn to_record(
     mut artifacts: Vec<Object<Named>>,
     status: Status,
     claim: &Claim,
-) -> Result<Vec<(Artifact, Vec<u8>)>, Problem> {
+) -> Result<Vec<Artifact>, Problem> {
     spell_ranges(&mut artifacts, status)?;
     let (mut records, mut bytes) = (Vec::new(), 0);
     for artifact in identify(artifacts, MAX_RECORDED)? {
@@ -126,7 +126,7 @@ fn records(
             ))
             .about("artifacts"));
         }
-        records.push((artifact, record));
+        records.push(artifact);
     }
     Ok(records)
 }
@@ -137,10 +137,15 @@ pub(super) async fn notarize(call: Call) -> Result<Document, Problem> {
         return Err(Problem::invalid_field("advisory", "it applies only to untrust"));
     }
     let claim = body.claim();
-    let records = records(body.artifacts, Status::Trusted, &claim)?;
-    let names: Vec<_> = records.iter().map(|(artifact, _)| artifact.name.clone()).collect();
-    let notary = Notary::new(call.ledger.clone());
-    let result = notary.notarize_encoded(records, body.retrust == Some(true), call.idempotency_key()?).await;
+    let artifacts = to_record(body.artifacts, Status::Trusted, &claim)?;
+    let names: Vec<_> = artifacts.iter().map(|artifact| artifact.name.clone()).collect();
+    let options = NotarizeOptions {
+        claim,
+        retrust: body.retrust == Some(true),
+        idempotency_key: call.idempotency_key()?.map(<[u8]>::to_vec),
+        ..NotarizeOptions::default()
+    };
+    let result = Notary::new(call.ledger.clone()).notarize(&artifacts.into(), &options).await;
     Ok(recorded(&result.map_err(|error| locate(&error, &names))?))
 }
 
@@ -150,8 +155,7 @@ pub(super) async fn untrust(call: Call) -> Result<Document, Problem> {
         return Err(Problem::invalid_field("retrust", "it applies only to notarize"));
     }
     let claim = body.claim();
-    let records = records(body.artifacts, Status::Untrusted, &claim)?;
-    let artifacts = Artifacts::from(records.into_iter().map(|(artifact, _)| artifact).collect::<Vec<_>>());
+    let artifacts = Artifacts::from(to_record(body.artifacts, Status::Untrusted, &claim)?);
     let notary = Notary::new(call.ledger.clone());
     let result = match call.idempotency_key()? {
         Some(key) => notary.untrust_once(&artifacts, &claim, key).await,
@@ -178,17 +182,11 @@ fn recorded(recorded: &Recorded) -> Document {
         json!({"name": artifact.name, "sha256": artifact.key(), "status": recorded.status.word(), "index": index})
     });
     let warnings = recorded.artifacts.notices().iter().filter_map(|notice| match notice {
-        Notice::UntrustLifted { name, was, now } => {
-            Some(format!("{name} was {} and is now {}", was.word(), now.word()))
-        }
         Notice::StillWithdrawn { name, withdrawal } => {
             Some(format!("{name} is still {} as {}", withdrawal.verdict.word(), withdrawal.identity))
         }
         Notice::AliasDropped { name, withdrawal } => {
             Some(format!("{name} is no longer linked to {}", withdrawal.identity))
-        }
-        Notice::WrittenUnchecked(_) => {
-            Some("this key cannot read records, so an untrust may have been lifted".to_owned())
         }
         Notice::FirstRange => Some(
             "this is the first version range in the ledger, and gates of earlier releases do not see ranges: add \
@@ -234,7 +232,7 @@ pub(super) async fn authenticate(call: Call) -> Result<Document, Problem> {
     })))
 }
 
-fn finding(Finding { artifact, assessment, component_of, concerns, .. }: &Finding) -> Json {
+fn finding(Finding { artifact, assessment, component_of, concerns, refusals, .. }: &Finding) -> Json {
     json!({
         "name": artifact.name,
         "sha256": artifact.key(),
@@ -243,16 +241,14 @@ fn finding(Finding { artifact, assessment, component_of, concerns, .. }: &Findin
         "advisory": assessment.advisory,
         "reason": assessment.reason,
         "component_of": component_of,
+        "refusals": refusals,
         "concerns": concerns.iter().map(concern).collect::<Json>(),
     })
 }
 
 /// A version range has no record of the artifact, so the transaction is the one that stated the range.
 fn deciding_index(assessment: &Assessment) -> Option<LogIndex> {
-    match assessment.advisory {
-        Some(_) => assessment.decided_at,
-        None => assessment.written.map(|(index, _)| index),
-    }
+    assessment.written.map(|(index, _)| index).or(assessment.decided_at)
 }
 
 fn concern(Concern { component, key, advisory, verdict, description, .. }: &Concern) -> Json {

@@ -41,6 +41,7 @@ pub(super) async fn check(call: Call) -> Result<Document, Problem> {
             "name": decision.name,
             "sha256": decision.sha256.map(|digest| digest.to_string()),
             "ledger": ledger,
+            "status": decision.verdict().word(),
             "allowed": decision.passes(enforcement),
             "mode": enforcement.word(),
             "refusals": decision.refusals,
@@ -70,7 +71,7 @@ fn check_size(policy: &str, artifacts: &[Artifact]) -> Result<(), Problem> {
 
 fn parse_policy(text: &str, ledger: &str) -> Result<GatePolicy, Problem> {
     let invalid = |problem: String| Problem::invalid_field("policy", problem.trim_end());
-    let policy = GatePolicy::parse(text).map_err(invalid)?;
+    let policy = quorate_gate::parse_policy(text).map_err(invalid)?;
     match policy.ledger() {
         Some(named) if named != ledger => {
             Err(invalid(format!("it names the ledger {named}, but the path names {ledger}")))

@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use quorate_client::Hash;
-use quorate_gate::GatePolicy;
 use quorate_gateway::{AdmissionConfig, Config};
 use quorate_memory::MemoryCluster;
 use quorate_net::tls::files::write_secret;
@@ -45,8 +44,9 @@ impl Fixture {
             fs::write(account.path().join(name), text).unwrap();
         }
         let results = tempfile::tempdir().unwrap();
-        let gate =
-            |name: &str, mode| (name.to_owned(), GatePolicy::parse(&format!("mode = \"{mode}\"")).unwrap());
+        let gate = |name: &str, mode| {
+            (name.to_owned(), quorate_gate::parse_policy(&format!("mode = \"{mode}\"")).unwrap())
+        };
         let mut admission = AdmissionConfig {
             gates: [gate("strict", "enforce"), gate("trial", "report"), gate("pods", "enforce")].into(),
             default_ledger: "default".to_owned(),
@@ -312,7 +312,7 @@ async fn each_token_opens_only_its_own_paths() {
 #[tokio::test]
 async fn a_running_exempt_image_is_flagged_only_if_it_is_withdrawn() {
     let fixture = Fixture::with(|config, registry| {
-        let policy = GatePolicy::parse(&format!("exempt_images = ['{registry}/un*']")).unwrap();
+        let policy = quorate_gate::parse_policy(&format!("exempt_images = ['{registry}/un*']")).unwrap();
         config.gates.insert("strict".to_owned(), policy);
     })
     .await;

@@ -1,7 +1,6 @@
 //! What admission control lets through although an image fails its policy: reapplying, scaling down and exempt images.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use quorate_gate::GatePolicy;
 use quorate_net::tls::Security;
 use quorate_notary::{Artifacts, Claim, Layers, RegistryImage};
 use serde_json::{Value, json};
@@ -109,9 +108,9 @@ async fn with_exempt_images() -> Fixture {
             "exempt_images = ['{registry}/mesh/*', '{registry}/untrusted', '{registry}/trusted', '{registry}/moved']
              components = 'require'
              approvals.authors = ['security']
-             attestations = [{{type = 'https://slsa.dev/provenance'}}]"
+             attestations = [{{type = 'https://slsa.dev/provenance', authors = ['ci']}}]"
         );
-        config.gates.insert("strict".to_owned(), GatePolicy::parse(&text).unwrap());
+        config.gates.insert("strict".to_owned(), quorate_gate::parse_policy(&text).unwrap());
     })
     .await
 }

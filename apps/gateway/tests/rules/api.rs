@@ -143,8 +143,7 @@ async fn verdicts() {
     }
     gateway.post("POST untrust", &json!({"artifacts": [{"id": "pkg:pypi/App@1.0"}]})).await.json(200);
     assert_eq!(gateway.post("POST authenticate", &app).await.json(200)["verdict"], "untrusted");
-    let again = gateway.post("POST notarize", &app).await.json(200);
-    assert!(again["warnings"][0].as_str().unwrap().contains("still untrusted"));
+    gateway.post("POST notarize", &app).await.assert_problem(409, "retrust_required", "is untrusted");
     for id in [env!("CARGO_MANIFEST_PATH"), "dir://.", "sbom://app"] {
         gateway.post("POST authenticate", &json!({"artifacts": [{"id": id}]})).await.json(400);
     }
@@ -184,6 +183,7 @@ async fn a_gate_policy_is_evaluated() {
     let allowed = gate(&gateway, by_ci).await.json(200);
     let row = json!({
         "name": "app", "sha256": sha256(&[b"app"]).to_string(), "ledger": "default", "allowed": true, "mode": "enforce", "refusals": [],
+        "status": "trusted",
     });
     assert_eq!((&allowed["allowed"], &allowed["artifacts"]), (&json!(true), &json!([row])));
     assert!(allowed["checkpoints"][0]["log_root"].is_string());
@@ -232,7 +232,7 @@ async fn a_gate_that_cannot_be_evaluated_allows_nothing() {
 }
 
 #[tokio::test]
-async fn an_untrusted_component_is_a_concern_and_closes_the_gate() {
+async fn an_untrusted_component_fails_authenticate_and_closes_the_gate() {
     let cluster = MemoryCluster::new();
     let gateway = Server::api(&cluster).await;
     let sbom = tempfile::NamedTempFile::new().unwrap();
@@ -251,7 +251,7 @@ async fn an_untrusted_component_is_a_concern_and_closes_the_gate() {
     let untrusted = gateway.post("POST untrust", &json!({"artifacts": [{"id": component}]})).await.json(200);
     let result = gateway.post("POST authenticate", &app).await.json(200);
     let concern = &result["artifacts"][0]["concerns"][0];
-    assert_eq!(result["passed"], true);
+    assert_eq!((&result["passed"], &result["artifacts"][0]["status"]), (&json!(false), &json!("untrusted")));
     assert_eq!([&concern["component"], &concern["status"]], [component, "untrusted"]);
     assert!(concern["description"].as_str().unwrap().contains("is untrusted"));
     assert_eq!(concern["sha256"], untrusted["artifacts"][0]["sha256"]);
@@ -259,6 +259,7 @@ async fn an_untrusted_component_is_a_concern_and_closes_the_gate() {
     let refusal = &refused["artifacts"][0]["refusals"][0];
     assert_eq!(refused["allowed"], false);
     assert_eq!([&refusal["rule"], &refusal["verdict"]], ["components", "untrusted"]);
+    assert_eq!(result["artifacts"][0]["refusals"], refused["artifacts"][0]["refusals"]);
 }
 
 #[tokio::test]
@@ -297,9 +298,11 @@ async fn a_forbidden_lift_has_status_403() {
     }
     builder.post(&put, &value).await.assert_problem(403, "amendment_required", "");
     notary.post("POST untrust", &app).await.json(200);
-    builder.post("POST notarize", &app).await.assert_problem(403, "lift_denied", "app is untrusted");
+    let lift = json!({"artifacts": named("app"), "retrust": true});
+    notary.post("POST notarize", &app).await.assert_problem(409, "retrust_required", "app is untrusted");
+    builder.post("POST notarize", &lift).await.assert_problem(403, "lift_denied", "app is untrusted");
     builder.post(&put, &value).await.assert_problem(403, "sealed", "");
-    unsigned.post("POST notarize", &app).await.assert_problem(403, "admin_signature_required", "");
+    unsigned.post("POST notarize", &lift).await.assert_problem(403, "admin_signature_required", "");
     assert_eq!(builder.post("POST authenticate", &app).await.json(200)["verdict"], "untrusted");
 }
 
@@ -311,7 +314,8 @@ async fn a_repeated_notarize_returns_the_first_result() {
         send(with_json(at.request("POST notarize"), body).header("idempotency-key", key)).await
     };
     let result = async |at: &Server, key: &str| {
-        let result = notarize(at, key, &app).await.json(200);
+        let body = json!({"artifacts": named("app"), "retrust": key == "lifts"});
+        let result = notarize(at, key, &body).await.json(200);
         json!({"artifacts": result["artifacts"], "warnings": result["warnings"]})
     };
     let mut requests = Vec::new();
@@ -321,7 +325,7 @@ async fn a_repeated_notarize_returns_the_first_result() {
             notary.post("POST untrust", &app).await.json(200);
         }
         let first = result(at, key).await;
-        assert_eq!(first["warnings"] == json!([]), key != "lifts", "{key}: {first}");
+        assert_eq!(first["warnings"], json!([]), "{key}: {first}");
         assert_eq!(result(at, key).await, first, "{key}");
         requests.push((at, key, first));
     }

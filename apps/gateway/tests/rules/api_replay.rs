@@ -2,7 +2,7 @@
 
 use quorate_client::{CheckpointOptions, TreeSize};
 use quorate_memory::MemoryCluster;
-use quorate_notary::{Artifact, Artifacts, NotarizeOptions, Notary, RetrustPolicy};
+use quorate_notary::{Artifact, Artifacts, NotarizeOptions, Notary};
 use serde_json::{Value, json};
 
 use crate::harness::{Reply, Server, send, with_json};
@@ -28,21 +28,18 @@ async fn assert_replays(cluster: &MemoryCluster, line: &str, body: &Value, first
 }
 
 #[tokio::test]
-async fn a_notarize_is_replayed_after_an_untrust_under_either_policy() {
+async fn a_notarize_is_replayed_after_an_untrust() {
     let body = json!({"artifacts": [{"id": PACKAGE}]});
-    for policy in [RetrustPolicy::Warn, RetrustPolicy::Explicit] {
-        let cluster = MemoryCluster::new();
-        Notary::new(cluster.ledger().await).set_retrust_policy(policy).await.unwrap();
-        let gateway = Server::api(&cluster).await;
-        let first = post(&gateway, "POST notarize", &body).await.json(200);
-        // The same key does not stand in the way of an untrust.
-        assert_eq!(post(&gateway, "POST untrust", &body).await.json(200)["replayed"], false);
-        assert_replays(&cluster, "POST notarize", &body, &first).await;
-        post(&gateway, "POST notarize", &json!({"artifacts": [{"id": PACKAGE}], "signer": "other"}))
-            .await
-            .json(409);
-        assert_eq!(gateway.post("POST authenticate", &body).await.json(200)["verdict"], "untrusted");
-    }
+    let cluster = MemoryCluster::new();
+    let gateway = Server::api(&cluster).await;
+    let first = post(&gateway, "POST notarize", &body).await.json(200);
+    // The same key does not stand in the way of an untrust.
+    assert_eq!(post(&gateway, "POST untrust", &body).await.json(200)["replayed"], false);
+    assert_replays(&cluster, "POST notarize", &body, &first).await;
+    post(&gateway, "POST notarize", &json!({"artifacts": [{"id": PACKAGE}], "signer": "other"}))
+        .await
+        .json(409);
+    assert_eq!(gateway.post("POST authenticate", &body).await.json(200)["verdict"], "untrusted");
 }
 
 #[tokio::test]

@@ -66,6 +66,7 @@ async fn a_request_with_a_bad_range_writes_nothing() {
     let exact = "pkg:npm/other@1.0.0";
     for (line, id, advisory, words) in [
         ("POST untrust", "pkg:npm/demo@>=", None, "artifacts[1].id"),
+        ("POST untrust", "pkg:npm/demo", None, "pkg:npm/demo@*"),
         ("POST untrust", "pkg:generic/demo@<2", None, "artifacts[1].id"),
         ("POST untrust", "pkg:npm/demo@<2.0.0", Some("two words"), "id of an advisory"),
         ("POST notarize", "pkg:npm/demo@<2.0.0", None, "cannot be trusted"),

@@ -5,19 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_client::{Committed, Error as ClientError, PutOptions, Query, Transaction};
 use quorate_core::hash::sha256;
 use quorate_keys::registry::RANGE;
+use quorate_verdict::rule::{AdvisoryRange, Decision, Lifts, StatedRange};
+use quorate_verdict::{Artifact, Identity, Kind, Package, PackageRange, Record, Status};
 
 use super::handle::{BATCH, Notary};
 use super::histories::PAGE;
 use super::lookup::Lookup;
 use super::replay::transaction_key;
 use super::write::Recorded;
-use crate::artifact::{Artifact, Kind};
 use crate::error::{AdvisoryError, Error};
-use crate::identity::Identity;
 use crate::observer::Notice;
-use crate::package::{Package, PackageRange};
-use crate::record::{Record, Status};
-use crate::rule::{AdvisoryRange, Decision, Lifts, StatedRange};
 
 const MAX_ID_BYTES: usize = 128;
 /// A transaction takes no further range once it has this many bytes of them. Its index repeats them.
@@ -189,9 +186,12 @@ impl Notary {
             self.ledger.commit(idempotency_key.into_iter().fold(transaction, Transaction::idempotency_key))
         };
         Ok(match commit(indexed).await {
-            // A login in a hardened cluster can untrust, but cannot write a privileged key. Its repetition has no index either.
+            // A principal that may not lift, and a login in a hardened cluster, can untrust, but cannot write a privileged key. A
+            // repetition has no index either.
             Err(error)
-                if error.needs_signature() || matches!(error, ClientError::IdempotencyKeyReused { .. }) =>
+                if error.is_sealed()
+                    || error.needs_signature()
+                    || matches!(error, ClientError::IdempotencyKeyReused { .. }) =>
             {
                 commit(additions.transaction()).await?
             }

@@ -3,19 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_client::{
-    Bytes, Committed, Error as ClientError, Hash, Precondition, PutOptions, Revision, Transaction,
+    Bytes, Committed, Error as ClientError, Hash, Mark, Precondition, PutOptions, Revision, Transaction,
 };
-use quorate_keys::registry::{RETRACTIONS, SEAL};
+use quorate_keys::registry::{INDEXED, RETRACTIONS, SEAL};
+use quorate_verdict::rule::{Judgement, Retraction, Slot, View, Withdrawal};
+use quorate_verdict::{Artifact, Record, Status};
 
 use super::change::{Change, Draft};
 use super::handle::Notary;
 use super::lookup::Lookup;
-use super::retrust::RetrustPolicy;
-use crate::artifact::Artifact;
 use crate::error::Error;
 use crate::observer::Notice;
-use crate::record::{Record, Status};
-use crate::rule::{Judgement, Retraction, Slot, View, Withdrawal};
 
 /// A draft, and its transaction unless it had nothing to write.
 pub(super) type Done = (Draft, Option<Committed>);
@@ -23,7 +21,8 @@ pub(super) type Done = (Draft, Option<Committed>);
 /// What is known about the caller, and what earlier attempts have shown.
 #[derive(Clone, Copy)]
 pub(super) struct Mode<'a> {
-    pub(super) can_read: bool,
+    /// Whether the transaction also marks the ledger as indexed.
+    pub(super) marks_indexed: bool,
     /// Whether the caller may only amend records. Otherwise it replaces a trusted one, so that the old one can then be erased.
     pub(super) only_amends: bool,
     /// Whether the transaction commits even if its keys have changed since they were read.
@@ -58,7 +57,7 @@ impl Notary {
         };
         let Some(index) = first else { return result };
         let mut draft = match self.before(index) {
-            Some(earlier) => earlier.draft(artifacts, change, mode).await?.0,
+            Some(earlier) => earlier.draft(artifacts, change).await?.0,
             None => change.draft(View::default(), artifacts),
         };
         match result {
@@ -75,10 +74,9 @@ impl Notary {
         &self,
         artifacts: &[Artifact],
         change: &Change<'_>,
-        mode: Mode<'_>,
     ) -> Result<(Draft, Vec<Judgement>, Basis), Error> {
         let mut lookup = Lookup::new(self).quiet().shallow_if(change.is_routine());
-        let judgements = if mode.can_read { lookup.judge(artifacts).await? } else { Vec::new() };
+        let judgements = lookup.judge(artifacts).await?;
         let Lookup { facts, revisions, replaced, .. } = lookup;
         let mut draft = change.draft(facts.into_view(), artifacts);
         if change.status() == Status::Trusted {
@@ -99,15 +97,9 @@ impl Notary {
         change: &Change<'_>,
         mode: Mode<'_>,
     ) -> Result<Done, Error> {
-        let (draft, judgements, mut basis) = self.draft(artifacts, change, mode).await?;
+        let (draft, judgements, mut basis) = self.draft(artifacts, change).await?;
         // The untrust may be newer than the check in `admit`.
-        if !draft.writes.is_empty()
-            && !change.retrusts()
-            && let Err(refusal) = change.refuse_untrusted(artifacts, &judgements)
-            && self.retrust_policy().await? == RetrustPolicy::Explicit
-        {
-            return Err(refusal);
-        }
+        change.refuse_lifts(artifacts, &judgements)?;
         let recorded =
             draft.seals.keys().map(Hash::to_string).filter(|key| basis.revisions.contains_key(key));
         basis.sealed = self.sealed(recorded).await?;
@@ -142,13 +134,16 @@ impl Draft {
             let revision = basis.revisions.get(&key).copied();
             let may_replace =
                 basis.replaceable.contains(&key) || (change.retrusts() && matches!(slot, Slot::Record(_)));
-            let replaces = self.lifts.contains_key(slot) || (may_replace && !mode.only_amends);
-            let mut options = PutOptions::new().content_type(Record::CONTENT_TYPE);
+            let is_lift = self.lifts.contains_key(slot);
+            let replaces = is_lift || self.replacements.contains(slot) || (may_replace && !mode.only_amends);
+            // A deliberate replacement also outweighs an earlier record that is erased later, and may then have been an untrust.
+            let mark = if is_lift || (replaces && change.retrusts()) { Mark::Lift } else { Mark::Approval };
+            let mut options = PutOptions::new().content_type(Record::CONTENT_TYPE).mark(mark);
             if !replaces && (revision.is_some() || mode.is_unconditional) {
                 options = options.amendment();
             }
             transaction = transaction.put_reserved(slot.key(), value.clone(), options);
-            if mode.can_read && !mode.is_unconditional {
+            if !mode.is_unconditional {
                 transaction = transaction.precondition(Precondition::RevisionEquals(key.into(), revision));
             }
         }
@@ -165,8 +160,9 @@ impl Draft {
             transaction =
                 transaction.put_reserved(RETRACTIONS.root(), retraction.to_bytes(), PutOptions::new());
         }
-        if !mode.can_read {
-            transaction = transaction.precondition(Precondition::Absent(RetrustPolicy::KEY.into()));
+        if mode.marks_indexed && !transaction.is_empty() {
+            let options = PutOptions::new().mark(Mark::Approval).amendment();
+            transaction = transaction.put_reserved(INDEXED.root(), "true", options);
         }
         match mode.idempotency_key {
             Some(key) => transaction.idempotency_key(Bytes::copy_from_slice(key)),

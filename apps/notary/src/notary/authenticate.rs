@@ -1,47 +1,36 @@
-//! Authenticates artifacts and the components of their SBOMs.
+//! Authenticates artifacts: turns [`Requirements`] into a policy, gathers the facts, and reports the evaluation's decisions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
 use quorate_client::files::create_directory;
-use quorate_client::{CertifiedCheckpoint, Hash, LogIndex};
-use quorate_core::hash::sha256;
+use quorate_client::{CertifiedCheckpoint, Client, Hash, LogIndex};
+use quorate_verdict::gate::{Action, ApprovalRule, Components, Endorsement, decide};
+use quorate_verdict::rule::{Concern, Contents, Profile};
+use quorate_verdict::{Artifact, Assessment, Decision, GatePolicy, Kind, Outcome, Refusal, Review, Support};
 
 use super::handle::Notary;
 use super::receipts::save_receipts;
-use crate::artifact::{Artifact, Kind};
-use crate::authorship::{not_signed_by, signer_of, value_in};
 use crate::error::Error;
 use crate::observer::Notice;
-use crate::rule::{Assessment, Concern, Contents, Origin, Profile, Review};
 use crate::source::{Artifacts, Unchecked, blocking};
-use crate::verdict::{Outcome, Verdict};
 
-/// What [`Notary::authenticate`] requires of the latest record. By default, any trusted record passes.
+/// A short way to write a [`GatePolicy`]. The default is the default policy.
 #[derive(Debug, Clone, Default)]
 pub struct Requirements {
-    /// The signer that the record must claim. Any writer can claim any signer.
+    /// A principal that must have approved the artifact, like `author`. What a record claims as its signer proves nothing.
     pub signer: Option<String>,
-    /// The principal that must have written the record.
+    /// A principal that must have approved the artifact.
     pub author: Option<String>,
-    /// The ids of signing keys, one of which must have signed the record. If empty, no signature is required.
+    /// The ids of signing keys, one of which must have signed an approval. If empty, no signature is required.
     pub signed_by: Vec<Hash>,
-    /// Requires an SBOM, and authenticates the components of all attached and attested SBOMs too.
+    /// Requires an SBOM and a record of each component, and lists the components as findings.
     pub components: bool,
-    /// Lets components pass whose outcome would be [`Outcome::Unknown`].
+    /// Lets components pass that have no record, or lack a required approval.
     pub allow_unknown_components: bool,
-    /// Lets components pass whose outcome would be [`Outcome::Unsupported`].
+    /// Lets components pass that are unsupported.
     pub allow_unsupported_components: bool,
-}
-
-/// The result of checking an artifact by other means than its record, such as a Sigstore bundle.
-#[derive(Debug, Clone)]
-pub struct Endorsement {
-    /// [`Verdict::Trusted`] if the check passed.
-    pub verdict: Verdict,
-    /// An explanation for users.
-    pub reason: String,
 }
 
 type Endorse<'a> = &'a (dyn Fn(&Artifact) -> Endorsement + Sync);
@@ -67,12 +56,21 @@ pub struct Finding {
     pub artifact: Artifact,
     /// The name of the artifact whose SBOM lists this one.
     pub component_of: Option<String>,
-    /// The verdict and its basis.
+    /// The verdict and its reason, with the record that says most about the artifact.
     pub assessment: Assessment,
-    /// The outcome of the verdict, after the allowances for components.
+    /// Whether it passes, and otherwise the severity of its worst refusal.
     pub outcome: Outcome,
-    /// Its untrusted components and unreadable documents. They do not affect the outcome, unless components are required.
+    /// The rules that it breaks, the most severe first.
+    pub refusals: Vec<Refusal>,
+    /// Its untrusted components and unreadable documents, each of which is also a refusal.
     pub concerns: Vec<Concern>,
+}
+
+/// An artifact to decide on. A component that an SBOM lists has no profile, because that of its artifact includes it.
+struct Candidate<'a> {
+    review: &'a Review,
+    profile: Option<&'a Profile>,
+    component_of: Option<&'a str>,
 }
 
 impl Authentication {
@@ -89,32 +87,43 @@ impl Authentication {
 }
 
 impl Requirements {
-    const fn need_record(&self) -> bool {
-        self.signer.is_some() || self.author.is_some() || !self.signed_by.is_empty() || self.components
-    }
-
-    fn outcome(&self, kind: Kind, verdict: Verdict) -> Outcome {
-        match (kind, verdict.outcome()) {
-            (Kind::Component, Outcome::Unknown) if self.allow_unknown_components => Outcome::Passed,
-            (Kind::Component, Outcome::Unsupported) if self.allow_unsupported_components => Outcome::Passed,
-            (_, outcome) => outcome,
+    /// The policy that these requirements stand for.
+    pub fn policy(&self) -> GatePolicy {
+        let action = |is_allowed| if is_allowed { Action::Allow } else { Action::Refuse };
+        let authors = self.author.iter().chain(&self.signer);
+        let by_authors =
+            authors.map(|name| ApprovalRule { authors: [name.clone()].into(), ..ApprovalRule::default() });
+        let by_keys =
+            ApprovalRule { keys: self.signed_by.iter().copied().collect(), ..ApprovalRule::default() };
+        GatePolicy {
+            components: if self.components { Components::Require } else { Components::Check },
+            unknown_components: action(!self.components || self.allow_unknown_components),
+            unsupported_components: action(self.allow_unsupported_components),
+            approvals: by_authors.chain(Some(by_keys).filter(|rule| !rule.keys.is_empty())).collect(),
+            components_need_approvals: true,
+            ..GatePolicy::default()
         }
     }
 
-    /// Orders verdicts by their outcome after the allowances, and then by their own.
-    fn severity(&self, kind: Kind, verdict: Verdict) -> (Outcome, Outcome) {
-        (self.outcome(kind, verdict), verdict.outcome())
+    /// A component that is checked by itself, as those of `sbom://FILE` are, needs a record even if an artifact's components do not.
+    fn policy_for_components(&self) -> GatePolicy {
+        Self { components: true, ..self.clone() }.policy()
     }
 }
 
+/// Whether the cluster was restored, and no administrator has accepted that yet. Until then, nothing passes.
+pub async fn awaits_acceptance(client: &Client) -> Result<bool, Error> {
+    Ok(client.restore().await?.is_some_and(|restore| !restore.accepted))
+}
+
 impl Notary {
-    /// Checks whether artifacts are recorded as trusted. `Ok` means only that the check ran: see [`Authentication::passed`].
+    /// Checks whether artifacts may be used, as a gate does. `Ok` means only that the check ran: see [`Authentication::passed`].
     pub async fn authenticate(
         &self,
         artifacts: &Artifacts,
         requirements: &Requirements,
     ) -> Result<Authentication, Error> {
-        self.check(artifacts, requirements, None).await
+        Box::pin(self.check(artifacts, requirements, None)).await
     }
 
     /// Like [`Notary::authenticate`], but each artifact needs an endorsement. That takes the place of a record, unless the
@@ -125,7 +134,7 @@ impl Notary {
         requirements: &Requirements,
         endorse: Endorse<'_>,
     ) -> Result<Authentication, Error> {
-        self.check(artifacts, requirements, Some(endorse)).await
+        Box::pin(self.check(artifacts, requirements, Some(endorse))).await
     }
 
     async fn check(
@@ -134,41 +143,74 @@ impl Notary {
         requirements: &Requirements,
         endorse: Option<Endorse<'_>>,
     ) -> Result<Authentication, Error> {
-        let mut lookup = self.lookup();
-        let reviews = lookup.review(artifacts.all()).await?;
-        let profiles = lookup.examine(&reviews).await?;
         let notary = self.for_verdicts();
-        let mut check = Check { notary: &notary, requirements, rows: Vec::new() };
-        for profile in &profiles {
-            check.add(&profile.review, None, profile.concerns());
-        }
-        for subject in lookup.review(artifacts.subjects()).await? {
-            check.add(&subject, None, Vec::new());
-        }
+        let mut lookup = self.lookup();
+        let examine = async {
+            // The client refuses any later response that is older, so one node cannot hide an untrust that another proves.
+            notary.ledger.newest_of_all(None).await?;
+            let reviews = lookup.review(&[artifacts.all(), artifacts.subjects()].concat()).await?;
+            lookup.examine(&reviews).await
+        };
+        let (profiles, is_pending) = futures::join!(examine, awaits_acceptance(self.ledger.client()));
+        let (profiles, is_pending) = (profiles?, is_pending?);
+
+        let mut candidates: Vec<_> = profiles.iter().map(Candidate::of).collect();
         if requirements.components {
-            check.add_components(&profiles)?;
+            candidates.extend(self.components(&profiles));
         }
-        if let Some(author) = &requirements.author {
-            check.require_author(author).await?;
+        let (policy, for_components) = (requirements.policy(), requirements.policy_for_components());
+        let reviews: Vec<_> = candidates.iter().map(|it| it.review.clone()).collect();
+        let mut support = vec![Support::default(); reviews.len()];
+        notary.add_writers(&policy, &reviews, &mut support).await?;
+        notary.add_sboms(&policy, &profiles, &mut support).await?;
+        for (support, artifact) in support.iter_mut().zip(artifacts.all()) {
+            support.endorsement = endorse.map(|endorse| endorse(artifact));
         }
-        if !requirements.signed_by.is_empty() {
-            check.require_signature(&requirements.signed_by).await?;
-        }
-        if let Some(endorse) = endorse {
-            for (Row { own, .. }, artifact) in check.rows.iter_mut().zip(artifacts.all()) {
-                let Endorsement { verdict, reason } = endorse(artifact);
-                let replaces_record = own.verdict == Verdict::Unknown && !requirements.need_record();
-                let severity = |verdict| requirements.severity(artifact.kind, verdict);
-                if replaces_record || severity(verdict) >= severity(own.verdict) {
-                    (own.verdict, own.reason) = (verdict, reason);
-                }
+
+        let mut findings = Vec::new();
+        for (candidate, support) in candidates.into_iter().zip(&support) {
+            let artifact = &candidate.review.artifact;
+            let policy = if artifact.kind == Kind::Component { &for_components } else { &policy };
+            let mut decision = decide(policy, candidate.review, candidate.profile, support);
+            // The subject of an SBOM needs no record, and is listed only if it is refused.
+            if artifact.is_sbom_subject() && decision.refusals.is_empty() {
+                continue;
             }
+            if is_pending {
+                decision.await_acceptance();
+            }
+            findings.push(candidate.finding(decision, support.endorsement.as_ref()));
         }
         Ok(Authentication {
-            findings: check.rows.into_iter().map(|row| row.finding(requirements)).collect(),
+            findings,
             unchecked: artifacts.unchecked().to_vec(),
             checkpoint: lookup.checkpoint,
         })
+    }
+
+    /// The components of the artifacts' own SBOMs. An SBOM that several artifacts share is listed once, under the first.
+    fn components<'a>(&self, profiles: &'a [Profile]) -> Vec<Candidate<'a>> {
+        let mut candidates = Vec::new();
+        let mut listed_sboms = BTreeSet::new();
+        for profile in profiles {
+            let name = &profile.review.artifact.name;
+            let mut listed = BTreeSet::new();
+            for document in profile.documents.iter().filter(|it| listed_sboms.insert(&it.origin)) {
+                let Contents::Sbom(sbom) = &document.contents else { continue };
+                for component in sbom.unnamed.iter().cloned() {
+                    let sbom = format!("what is attached to {name}");
+                    self.observer.notice(&Notice::UnnamedComponent { sbom, component });
+                }
+                for review in &sbom.reviews {
+                    let Artifact { sha256, name: own_name, aliases, .. } = &review.artifact;
+                    if listed.insert((sha256, own_name, aliases)) {
+                        let component_of = Some(name.as_str()).filter(|_| !review.artifact.is_sbom_subject());
+                        candidates.push(Candidate { review, profile: None, component_of });
+                    }
+                }
+            }
+        }
+        candidates
     }
 
     /// Saves a receipt of each write on which a finding is based; see [`receipt_file`](crate::receipt_file).
@@ -193,161 +235,34 @@ impl Notary {
     }
 }
 
-/// An authentication in progress.
-struct Check<'a> {
-    notary: &'a Notary,
-    requirements: &'a Requirements,
-    rows: Vec<Row>,
-}
-
-/// A finding in progress.
-struct Row {
-    artifact: Artifact,
-    component_of: Option<String>,
-    /// The requirements apply to this alone, so they cannot hide a withdrawal.
-    own: Assessment,
-    withdrawal: Option<Assessment>,
-    concerns: Vec<Concern>,
-}
-
-impl Row {
-    fn require_sboms(&mut self, has_sbom: bool) {
-        let unreadable = self.concerns.iter().find(|concern| concern.component.is_none());
-        if let Some(concern) = unreadable.filter(|_| self.own.verdict.outcome() != Outcome::Untrusted) {
-            self.own.verdict = Verdict::Invalid;
-            self.own.reason.clone_from(&concern.description);
-        } else if !has_sbom && self.artifact.kind != Kind::Component && self.own.verdict == Verdict::Trusted {
-            self.own.verdict = Verdict::NoSbom;
-            self.own.reason = "no SBOM is attached to it".to_owned();
-        }
+impl<'a> Candidate<'a> {
+    const fn of(profile: &'a Profile) -> Self {
+        Self { review: &profile.review, profile: Some(profile), component_of: None }
     }
 
-    fn finding(self, requirements: &Requirements) -> Finding {
-        let Self { artifact, component_of, own, withdrawal, concerns } = self;
-        let severity = |verdict| requirements.severity(artifact.kind, verdict);
-        let assessment = withdrawal.filter(|it| severity(it.verdict) > severity(own.verdict)).unwrap_or(own);
-        let (outcome, _) = severity(assessment.verdict);
-        Finding { artifact, component_of, assessment, outcome, concerns }
-    }
-}
-
-impl Check<'_> {
-    fn add(&mut self, review: &Review, component_of: Option<&str>, concerns: Vec<Concern>) {
-        let Review { mut artifact, mut own, mut withdrawal, .. } = review.clone();
-        let mut component_of = component_of.map(str::to_owned);
-        // The subject of an SBOM needs no record, and is listed only if it is withdrawn.
+    fn finding(self, decision: Decision, endorsement: Option<&Endorsement>) -> Finding {
+        let mut artifact = self.review.artifact.clone();
+        let mut assessment = self.review.decisive().clone();
         if artifact.is_sbom_subject() {
-            let Some(assessment) = withdrawal.take() else { return };
             artifact.sha256 = assessment.key;
-            own = assessment;
-            component_of = None;
         }
-        if let Some(signer) = &self.requirements.signer {
-            own.require_signer(signer);
-        }
-        self.rows.push(Row { artifact, component_of, own, withdrawal, concerns });
-    }
-
-    /// An SBOM that several artifacts share is listed once, under the first. The profiles are those of the first rows.
-    fn add_components(&mut self, profiles: &[Profile]) -> Result<(), Error> {
-        if !cfg!(feature = "sbom") {
-            return Err(Error::FeatureDisabled("sbom"));
-        }
-        let mut listed_sboms = BTreeSet::new();
-        for (position, profile) in profiles.iter().enumerate() {
-            let name = &profile.review.artifact.name;
-            let mut listed_components = BTreeSet::new();
-            let mut has_sbom = false;
-            for document in &profile.documents {
-                let sbom = match (&document.contents, &document.origin) {
-                    (Contents::Sbom(sbom), _) => sbom,
-                    (Contents::Lost(_), Origin::Attached(sha256)) => {
-                        return Err(Error::SbomChanged(sha256.clone()));
-                    }
-                    // The concerns have those that cannot be read.
-                    (Contents::Other(_) | Contents::Unparsable(_) | Contents::Lost(_), _) => continue,
-                };
-                has_sbom = true;
-                if !listed_sboms.insert(&document.origin) {
-                    continue;
-                }
-                for component in sbom.unnamed.iter().cloned() {
-                    let sbom = format!("what is attached to {name}");
-                    self.notary.observer.notice(&Notice::UnnamedComponent { sbom, component });
-                }
-                for review in &sbom.reviews {
-                    let Artifact { sha256, name: own_name, aliases, .. } = &review.artifact;
-                    if listed_components.insert((sha256, own_name, aliases)) {
-                        self.add(review, Some(name), Vec::new());
-                    }
-                }
+        match decision.refusals.first() {
+            // This one only repeats the assessment in a sentence.
+            Some(first)
+                if first.status == assessment.verdict && first.reason.contains(&assessment.reason) => {}
+            Some(first) => {
+                (assessment.reason, assessment.advisory) = (first.reason.clone(), first.advisory.clone())
             }
-            self.rows[position].require_sboms(has_sbom);
+            None => endorsement.into_iter().for_each(|it| assessment.reason.clone_from(&it.reason)),
         }
-        Ok(())
-    }
-
-    async fn require_author(&mut self, required: &str) -> Result<(), Error> {
-        for (index, assessments) in trusted_by_transaction(&mut self.rows) {
-            let author = match index {
-                Some(index) => self.notary.ledger.transaction(index).await?.author,
-                None => None,
-            };
-            for assessment in assessments {
-                assessment.require_author(author.as_deref(), required);
-            }
+        assessment.verdict = decision.verdict();
+        Finding {
+            artifact,
+            component_of: self.component_of.map(str::to_owned),
+            assessment,
+            outcome: decision.outcome(),
+            refusals: decision.refusals,
+            concerns: self.profile.map(Profile::concerns).unwrap_or_default(),
         }
-        Ok(())
-    }
-
-    async fn require_signature(&mut self, keys: &[Hash]) -> Result<(), Error> {
-        for (index, assessments) in trusted_by_transaction(&mut self.rows) {
-            let (_, receipt) = self.notary.receipt(index.unwrap_or_default()).await?;
-            let signer = signer_of(&receipt)?;
-            for assessment in assessments {
-                // That this transaction wrote the record is otherwise only the word of the nodes.
-                let signed =
-                    value_in(&receipt, assessment.key.to_string().as_bytes()).map(|value| sha256(&[value]));
-                let wrote_it = signed == assessment.value_sha256;
-                if let Some(reason) = not_signed_by(keys, signer.as_ref().filter(|_| wrote_it)) {
-                    (assessment.verdict, assessment.reason) = (Verdict::OtherAuthor, reason);
-                }
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Groups the trusted records so that each transaction is fetched once.
-fn trusted_by_transaction(rows: &mut [Row]) -> BTreeMap<Option<LogIndex>, Vec<&mut Assessment>> {
-    let mut groups = BTreeMap::<_, Vec<_>>::new();
-    for assessment in rows.iter_mut().map(|row| &mut row.own).filter(|it| it.verdict == Verdict::Trusted) {
-        groups.entry(assessment.written.map(|(index, _)| index)).or_default().push(assessment);
-    }
-    groups
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn allowances_apply_only_to_components_and_never_to_untrusted_ones() {
-        let lenient = Requirements {
-            allow_unknown_components: true,
-            allow_unsupported_components: true,
-            ..Requirements::default()
-        };
-        for verdict in [Verdict::Unknown, Verdict::Unsupported] {
-            assert_eq!(lenient.outcome(Kind::Component, verdict), Outcome::Passed);
-            assert_eq!(lenient.outcome(Kind::File, verdict), verdict.outcome());
-            assert_eq!(Requirements::default().outcome(Kind::Component, verdict), verdict.outcome());
-        }
-        assert_eq!(lenient.outcome(Kind::Component, Verdict::Untrusted), Outcome::Untrusted);
-    }
-
-    #[test]
-    fn an_empty_set_does_not_pass() {
-        assert!(!Authentication { findings: Vec::new(), unchecked: Vec::new(), checkpoint: None }.passed());
     }
 }

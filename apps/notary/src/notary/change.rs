@@ -3,13 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_client::Hash;
+use quorate_verdict::rule::{Judgement, Plan, Slot, StatedFact, View};
+use quorate_verdict::{Artifact, Kind, Outcome, Record, Status, Verdict};
 
-use crate::artifact::{Artifact, Kind};
 use crate::error::Error;
 use crate::observer::Notice;
-use crate::record::{Record, Status};
-use crate::rule::{Judgement, Plan, Slot, StatedFact, View};
-use crate::verdict::{Outcome, Verdict};
 
 /// A transaction takes no further artifact once it has this many bytes of values...
 const MAX_BYTES: usize = 1 << 20;
@@ -23,8 +21,8 @@ pub(super) type Encode<'a> = &'a (dyn Fn(&Artifact, Option<Record>) -> Vec<u8> +
 pub(super) enum Change<'a> {
     /// Writes a record with this status. With `retrust`, the user has decided to lift an untrust.
     Record { status: Status, encode: Encode<'a>, retrust: bool },
-    /// Only seals an existing withdrawal, and adds it to the alias entries that lack it.
-    Index,
+    /// Only adds an existing withdrawal to the alias entries that lack it. A builder may do that, but may not also seal it.
+    Index { seals: bool },
 }
 
 /// One transaction, before it is committed.
@@ -35,6 +33,8 @@ pub(super) struct Draft {
     pub(super) writes: BTreeMap<Slot, Vec<u8>>,
     /// The writes that lift something, with the name of the artifact. They cannot be amendments.
     pub(super) lifts: BTreeMap<Slot, String>,
+    /// The records that replace a value which is not a record. They lift nothing, but cannot be amendments either.
+    pub(super) replacements: BTreeSet<Slot>,
     /// Whether each of these records must be sealed afterwards.
     pub(super) seals: BTreeMap<Hash, bool>,
     pub(super) retracted: Vec<StatedFact>,
@@ -47,12 +47,12 @@ impl Change<'_> {
     pub(super) const fn status(&self) -> Status {
         match self {
             Self::Record { status, .. } => *status,
-            Self::Index => Status::Untrusted,
+            Self::Index { .. } => Status::Untrusted,
         }
     }
 
-    /// `unsupported` lifts an untrust too, because a check can be told to allow it.
-    pub(super) fn can_lift_untrust(&self) -> bool {
+    /// `unsupported` weakens an untrust too, because a check can be told to allow it.
+    pub(super) fn can_lift(&self) -> bool {
         self.status() != Status::Untrusted
     }
 
@@ -65,20 +65,24 @@ impl Change<'_> {
         self.status() == Status::Trusted && !self.retrusts()
     }
 
-    /// Fails if the change would lift an untrust, or record as trusted what is untrusted under another identity.
-    pub(super) fn refuse_untrusted(
-        &self,
-        artifacts: &[Artifact],
-        judgements: &[Judgement],
-    ) -> Result<(), Error> {
-        let mut refused =
-            artifacts.iter().zip(judgements).filter(|(artifact, judgement)| match self.status() {
-                Status::Trusted => {
-                    artifact.kind != Kind::Component && judgement.verdict().outcome() == Outcome::Untrusted
-                }
-                Status::Unsupported => judgement.own.outcome() == Outcome::Untrusted,
-                Status::Untrusted => false,
-            });
+    /// Fails if the change would weaken a withdrawal, or record as trusted what is untrusted under another identity, although the
+    /// user has not asked for a lift.
+    pub(super) fn refuse_lifts(&self, artifacts: &[Artifact], judgements: &[Judgement]) -> Result<(), Error> {
+        let is_refused = |(artifact, judgement): &(&Artifact, &Judgement)| {
+            let is_weakened =
+                judgement.standing.is_some_and(|it| it.outcome() > Verdict::from(self.status()).outcome());
+            // A record has no bearing on a version range, and `impact` can list only what is recorded.
+            let is_untrusted = judgement
+                .withdrawal
+                .as_ref()
+                .is_some_and(|it| !it.is_by_range() && it.verdict.outcome() == Outcome::Untrusted);
+            match self.status() {
+                _ if self.retrusts() => false,
+                Status::Trusted => artifact.kind != Kind::Component && (is_weakened || is_untrusted),
+                Status::Unsupported | Status::Untrusted => is_weakened,
+            }
+        };
+        let mut refused = artifacts.iter().zip(judgements).filter(is_refused);
         match refused.next() {
             Some((first, _)) => {
                 Err(Error::RetrustRequired { name: first.name.clone(), others: refused.count() })
@@ -99,7 +103,9 @@ impl Change<'_> {
             draft.artifacts += 1;
             let Self::Record { status, encode, retrust } = *self else {
                 plan.index(artifact);
-                draft.seals.extend(plan.status(artifact).is_withdrawn().then_some((artifact.sha256, true)));
+                let seals =
+                    matches!(self, Self::Index { seals: true }) && plan.status(artifact).is_withdrawn();
+                draft.seals.extend(seals.then_some((artifact.sha256, true)));
                 continue;
             };
             let before = plan.predict(artifact);
@@ -107,7 +113,10 @@ impl Change<'_> {
                 plan.link(artifact);
                 continue;
             }
-            draft.note_lift(artifact, plan.status(artifact), status, retrust);
+            draft.note_lift(artifact, before.standing, status, retrust);
+            if status == Status::Trusted && plan.is_free_form(artifact) {
+                draft.replacements.insert(Slot::Record(artifact.sha256));
+            }
             let resets: BTreeSet<Slot> = plan.resets().clone();
             plan.put(artifact, encode(artifact, plan.record(artifact).cloned()), retrust);
             draft.lifts.extend(plan.resets().difference(&resets).map(|slot| (*slot, artifact.name.clone())));
@@ -131,14 +140,11 @@ impl Change<'_> {
 
 impl Draft {
     /// Notes what it takes to change the status of an artifact's own record from `was` to `status`.
-    fn note_lift(&mut self, artifact: &Artifact, was: Verdict, status: Status, retrust: bool) {
+    fn note_lift(&mut self, artifact: &Artifact, was: Option<Verdict>, status: Status, retrust: bool) {
         let now = Verdict::from(status);
-        let lifts = was.is_withdrawn() && now.outcome() < was.outcome();
+        let lifts = was.is_some_and(|was| now.outcome() < was.outcome());
         if lifts {
             self.lifts.insert(Slot::Record(artifact.sha256), artifact.name.clone());
-        }
-        if lifts && !retrust && was.outcome() == Outcome::Untrusted {
-            self.notices.push(Notice::UntrustLifted { name: artifact.name.clone(), was, now: status });
         }
         // A lift by a client of an earlier release leaves its seal behind, which `retrust` removes.
         if now.is_withdrawn() || lifts || retrust {

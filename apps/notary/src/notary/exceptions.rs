@@ -2,15 +2,14 @@
 
 use quorate_client::{Hash, Micros, Precondition, PutOptions, Query, Transaction};
 use quorate_keys::registry::EXCEPTION;
+use quorate_verdict::rule::{Exception, StoredException};
+use quorate_verdict::{Artifact, Kind, Record};
 
 use super::advisories::encode;
 use super::handle::Notary;
 use super::histories::PAGE;
 use super::lookup::Lookup;
-use crate::artifact::{Artifact, Kind};
 use crate::error::{AdvisoryError, Error};
-use crate::record::Record;
-use crate::rule::{Exception, StoredException};
 
 impl Notary {
     /// Exempts an artifact from an advisory that covers it or one of its components, replacing an earlier exception. It confers no

@@ -2,43 +2,44 @@
 
 use quorate_client::{Error, Ledger, PutOptions, ReadOptions, Transaction};
 use quorate_core::hash::sha256;
+use quorate_verdict::StoredFile;
 
-use crate::stored_file::StoredFile;
-
-impl StoredFile {
-    /// Writes the parts that are not there yet.
-    #[expect(clippy::disallowed_methods, reason = "users of this library choose their own prefix")]
-    pub async fn store(
-        ledger: &Ledger,
-        options: ReadOptions,
-        prefix: &'static str,
-        bytes: &[u8],
-    ) -> Result<Self, Error> {
-        if bytes.len() > Self::MAX_SIZE {
-            let message = format!("a file may have at most {} bytes", Self::MAX_SIZE);
-            return Err(Error::InvalidArgument { field: prefix.to_owned(), message });
-        }
-        let file = Self { prefix, sha256: sha256(&[bytes]).to_string(), size: bytes.len() };
-        for (key, part) in file.keys().zip(bytes.chunks(Self::PART_SIZE)) {
-            let there = ledger.get(&key, options).await?.value;
-            if there.is_none_or(|there| there.value != part || there.expires_at.is_some()) {
-                // An amendment, so that a builder can repair a part, or store it at the same time as another build.
-                let options = PutOptions::new().amendment();
-                ledger.commit(Transaction::new().put_with(key, part.to_vec(), options)).await?;
-            }
-        }
-        Ok(file)
+/// Writes the parts of a file that are not there yet.
+#[expect(clippy::disallowed_methods, reason = "users of this library choose their own prefix")]
+pub async fn store_file(
+    ledger: &Ledger,
+    options: ReadOptions,
+    prefix: &'static str,
+    bytes: &[u8],
+) -> Result<StoredFile, Error> {
+    if bytes.len() > StoredFile::MAX_SIZE {
+        let message = format!("a file may have at most {} bytes", StoredFile::MAX_SIZE);
+        return Err(Error::InvalidArgument { field: prefix.to_owned(), message });
     }
-
-    /// Reads the file. Returns `None` if a part is missing or has been changed.
-    pub async fn fetch(&self, ledger: &Ledger, options: ReadOptions) -> Result<Option<Vec<u8>>, Error> {
-        let mut bytes = Vec::new();
-        for key in self.keys() {
-            match ledger.get(key, options).await?.value {
-                Some(part) if part.value.len() <= Self::PART_SIZE => bytes.extend_from_slice(&part.value),
-                _ => break,
-            }
+    let file = StoredFile { prefix, sha256: sha256(&[bytes]).to_string(), size: bytes.len() };
+    for (key, part) in file.keys().zip(bytes.chunks(StoredFile::PART_SIZE)) {
+        let there = ledger.get(&key, options).await?.value;
+        if there.is_none_or(|there| there.value != part || there.expires_at.is_some()) {
+            // An amendment, so that a builder can repair a part, or store it at the same time as another build.
+            let options = PutOptions::new().amendment();
+            ledger.commit(Transaction::new().put_with(key, part.to_vec(), options)).await?;
         }
-        Ok((sha256(&[&bytes]).to_string() == self.sha256).then_some(bytes))
     }
+    Ok(file)
+}
+
+/// Reads a file. Returns `None` if a part is missing or has been changed.
+pub async fn fetch_file(
+    file: &StoredFile,
+    ledger: &Ledger,
+    options: ReadOptions,
+) -> Result<Option<Vec<u8>>, Error> {
+    let mut bytes = Vec::new();
+    for key in file.keys() {
+        match ledger.get(key, options).await?.value {
+            Some(part) if part.value.len() <= StoredFile::PART_SIZE => bytes.extend_from_slice(&part.value),
+            _ => break,
+        }
+    }
+    Ok((sha256(&[&bytes]).to_string() == file.sha256).then_some(bytes))
 }

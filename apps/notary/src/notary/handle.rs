@@ -4,9 +4,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use quorate_client::{Ledger, Read, ReadOptions, Value};
+use quorate_verdict::Record;
 
 use crate::observer::Observer;
-use crate::record::Record;
 
 /// Most artifacts in a transaction, or in a read.
 pub(super) const BATCH: usize = 500;

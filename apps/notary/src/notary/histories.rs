@@ -1,20 +1,20 @@
 //! Reads the histories of keys with few calls.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use quorate_client::{
-    CertifiedCheckpoint, Entry, HistoryEntry, KeyState, LogIndex, OpKind, OperationRecord, Query, Revision,
-    ScanPage, Value,
+    Authority, CertifiedCheckpoint, Entry, HistoryEntry, KeyState, LogIndex, Mark, OpKind, OperationRecord,
+    Query, Revision, ScanPage, Value,
 };
 use quorate_keys::Family;
 use quorate_keys::registry::{ADVISORY, DIGEST_ALIAS, NAME_ALIAS, RANGE, RETRACTIONS};
+use quorate_verdict::rule::{Content, Write};
 
 use super::handle::{BATCH, IN_FLIGHT, Notary};
 use crate::error::Error;
 use crate::observer::{Observer, Progress, Stage};
-use crate::rule::{Content, Write};
 
 /// A scan for alias entries is abandoned once it has returned one entry for this many wanted keys.
 const KEYS_PER_SCANNED_ENTRY: usize = 8;
@@ -153,7 +153,7 @@ impl Notary {
                 separate.push(key.clone());
                 continue;
             };
-            let writes = vec![Write::of_value(value, false)];
+            let writes = vec![write_of_value(value, false)];
             // A history is always verified, which a caller that asks for unverified reads may be unable to do.
             // These keys hold only part of their facts in each value, so they need one regardless.
             let accumulates = [RETRACTIONS, RANGE, ADVISORY].iter().any(|it| key.starts_with(it.prefix()));
@@ -207,7 +207,7 @@ impl Notary {
                         others.push(key);
                         continue;
                     };
-                    writes.push(Write { time: Some(transaction.time), ..Write::of_value(value, true) });
+                    writes.push(Write { time: Some(transaction.time), ..write_of_value(value, true) });
                     if let Some(previous) = previous {
                         partial.push(Partial { key, writes, previous });
                     } else {
@@ -220,13 +220,23 @@ impl Notary {
         Ok(others)
     }
 
+    /// Reads the author of each transaction, and the authority of its puts that have no mark.
+    pub(super) async fn provenances(
+        &self,
+        transactions: BTreeSet<LogIndex>,
+    ) -> Result<BTreeMap<LogIndex, (Option<String>, Authority)>, Error> {
+        let read = async |index| Ok::<_, Error>((index, self.ledger.provenance(index).await?));
+        let reads: Vec<_> = transactions.into_iter().map(read).collect();
+        futures::stream::iter(reads).buffer_unordered(CALLS_IN_FLIGHT).try_collect().await
+    }
+
     async fn read_history(&self, key: String, current: &Current) -> Result<(String, Vec<Write>), Error> {
         let entry = &current.entries[&key];
         let newest = entry.written.map_or(Revision::FIRST, |written| written.revision);
         let history = self.ledger.history(&key).options(self.read_options).page_size(PAGE).all().await?;
         let read = history.iter().rev().filter(|write| write.revision <= newest);
         let is_current = |write: &HistoryEntry| write.revision == newest && entry.state == KeyState::Present;
-        let writes: Vec<_> = read.map(|write| Write::of_history(write, is_current(write))).collect();
+        let writes: Vec<_> = read.map(|write| write_of_history(write, is_current(write))).collect();
         if writes.last().is_none_or(|write| write.revision != newest) {
             return Err(Error::Internal(format!("the history of {key} ends before the write that was read")));
         }
@@ -234,24 +244,21 @@ impl Notary {
     }
 }
 
-impl Write {
-    fn of_value(value: &Value, is_past: bool) -> Self {
-        let content = Content::Put {
-            value: value.value.clone(),
-            is_amendment: value.is_amendment(),
-            has_lapsed: is_past && value.expires_at.is_some(),
-        };
-        Self { index: value.index, revision: value.revision, time: None, content }
-    }
+fn write_of_value(value: &Value, is_past: bool) -> Write {
+    let content = Content::Put {
+        value: value.value.clone(),
+        is_amendment: value.is_amendment(),
+        has_lapsed: is_past && value.expires_at.is_some(),
+        authority: value.mark().map(Mark::authority),
+    };
+    Write { index: value.index, revision: value.revision, time: None, content }
+}
 
-    fn of_history(entry: &HistoryEntry, is_current: bool) -> Self {
-        let content = match &entry.value {
-            Some(value) => Self::of_value(value, !is_current).content,
-            None if entry.kind == OpKind::Put => {
-                Content::Erased { at: entry.erased_at.unwrap_or(entry.index) }
-            }
-            None => Content::Delete,
-        };
-        Self { index: entry.index, revision: entry.revision, time: entry.time, content }
-    }
+fn write_of_history(entry: &HistoryEntry, is_current: bool) -> Write {
+    let content = match &entry.value {
+        Some(value) => write_of_value(value, !is_current).content,
+        None if entry.kind == OpKind::Put => Content::Erased { at: entry.erased_at.unwrap_or(entry.index) },
+        None => Content::Delete,
+    };
+    Write { index: entry.index, revision: entry.revision, time: entry.time, content }
 }

@@ -2,14 +2,13 @@
 
 use futures::StreamExt as _;
 use quorate_client::{Error as ClientError, Micros, Precondition, Transaction};
+use quorate_verdict::rule::{Advisory, AdvisoryChange, Decision, Importer, Update};
 
 use super::advisories::{Additions, check_id, check_stored_form, encode, put_decision};
 use super::handle::{IN_FLIGHT, Notary};
 use super::lookup::Lookup;
-use super::retrust::RetrustPolicy;
 use crate::error::{AdvisoryError, Error};
 use crate::observer::Notice;
-use crate::rule::{Advisory, AdvisoryChange, Authority, Decision, Update};
 
 /// A transaction takes no further advisory beyond this many writes...
 const MAX_WRITES: usize = 1_000;
@@ -69,8 +68,7 @@ impl Notary {
     /// Everything that it reads stays in memory until it returns, so pass a large feed a few thousand advisories at a time.
     pub async fn import(&self, advisories: &[Advisory], options: ImportOptions) -> Result<Imported, Error> {
         let mut imported = Imported::default();
-        let may_lift = options.retrust || self.retrust_policy().await? == RetrustPolicy::Warn;
-        let mut authority = if may_lift { Authority::Lift } else { Authority::Record };
+        let mut authority = if options.retrust { Importer::Lift } else { Importer::Record };
         let mut is_first = !options.dry_run && self.has_no_ranges().await?;
         let mut pending: Vec<&Advisory> = advisories.iter().collect();
         for attempt in 1..=MAX_ATTEMPTS {
@@ -95,7 +93,7 @@ impl Notary {
                     }
                     Err(error) if attempt == MAX_ATTEMPTS => return Err(error.into()),
                     Err(error) if batch.decides() && (error.is_sealed() || error.needs_signature()) => {
-                        authority = Authority::Add;
+                        authority = Importer::Add;
                     }
                     // Another importer was faster.
                     Err(ClientError::Rejected(rejection)) if rejection.precondition.is_some() => {}
@@ -116,7 +114,7 @@ impl Notary {
 async fn plan<'a>(
     lookup: &mut Lookup,
     advisories: &[&'a Advisory],
-    authority: Authority,
+    authority: Importer,
     imported: &mut Imported,
 ) -> Result<Vec<Batch<'a>>, Error> {
     let updates = lookup.complete(|facts| facts.updates(advisories, authority)).await?;

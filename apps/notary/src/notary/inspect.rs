@@ -4,13 +4,12 @@ use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
 use quorate_client::{Hash, HistoryEntry, Read, Value};
+use quorate_verdict::{Artifact, Record};
 
 use super::authenticate::{Finding, Requirements};
 use super::handle::{Notary, record_in};
 use super::histories::PAGE;
-use crate::artifact::Artifact;
 use crate::error::Error;
-use crate::record::Record;
 use crate::source::{Artifacts, Source, blocking, printed_digest};
 
 /// The result of [`Notary::inspect`].
@@ -62,7 +61,8 @@ impl Notary {
         let Some(artifacts) = blocking("hashing", move || artifact_named(&argument)).await? else {
             return self.inspect_key(name.into_encoded_bytes()).await;
         };
-        let finding = self.authenticate(&artifacts, &Requirements::default()).await?.findings.pop();
+        let finding =
+            self.authenticate(&artifacts, &Requirements::default()).await?.findings.into_iter().next();
         let key = finding.as_ref().map(|finding| finding.artifact.key()).unwrap_or_default();
         Ok(Inspection { finding, ..self.inspect_key(key.into_bytes()).await? })
     }
@@ -81,12 +81,14 @@ impl Notary {
         Ok(writes.into_iter().map(with_record).collect())
     }
 
-    /// The first SBOM that is attached to the inspected record, if there is one. Its digest is verified.
+    /// The SBOM that was last attached to the inspected artifact, if there is one. Its digest is verified.
     pub async fn attached_sbom(&self, inspection: &Inspection) -> Result<Option<Vec<u8>>, Error> {
-        let Some(file) = inspection.record().and_then(|record| record.sboms().into_iter().next()) else {
+        let artifacts = Vec::from_iter(inspection.finding.as_ref().map(|finding| finding.artifact.clone()));
+        let Some(file) = self.review(&artifacts).await?.pop().and_then(|review| review.background.sbom)
+        else {
             return Ok(None);
         };
-        let bytes = file.fetch(&self.ledger, self.read_options).await?;
+        let bytes = super::files::fetch_file(&file, &self.ledger, self.read_options).await?;
         bytes.map(Some).ok_or(Error::SbomChanged(file.sha256))
     }
 
@@ -100,14 +102,14 @@ impl Notary {
 fn artifact_named(argument: &OsString) -> Result<Option<Artifacts>, Error> {
     let path = Path::new(argument);
     if path.is_file() {
-        return Ok(Some(vec![Artifact::identify(Path::new(".").join(path))?].into()));
+        return Ok(Some(vec![crate::source::identify(Path::new(".").join(path))?].into()));
     }
     if let Ok(digest) = Hash::from_hex(&argument.to_string_lossy().to_ascii_lowercase()) {
         return Ok(Some(vec![Artifact::from_hash(digest)].into()));
     }
     match Source::parse(argument)? {
         Source::Path(_) => Ok(None),
-        _ => Ok(Some(vec![Artifact::identify(argument)?].into())),
+        _ => Ok(Some(vec![crate::source::identify(argument)?].into())),
     }
 }
 

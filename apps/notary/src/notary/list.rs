@@ -3,6 +3,7 @@
 //! Contract: they are read from the log, whose leaves are proven to have no gaps, so none can be withheld. The times of a log
 //! never fall, so the ends of the span are found by bisection, and the work grows with the span and not with the ledger.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -10,18 +11,19 @@ use futures::TryStreamExt as _;
 use quorate_client::{
     CertifiedCheckpoint, Hash, Ledger, LogIndex, LogRecord, Micros, ReadOptions, Revision, TransactionRecord,
 };
+use quorate_verdict::{Artifact, GatePolicy, Record, Review, Status, Support, Verdict, evaluate};
 
+use super::authenticate::awaits_acceptance;
 use super::handle::Notary;
 use super::lookup::Lookup;
-use crate::artifact::Artifact;
 use crate::error::Error;
-use crate::record::{Record, Status};
-use crate::verdict::Verdict;
 
 /// The log can only be read forwards, so it is read in windows. They grow up to this many leaves...
 const MAX_WINDOW: u64 = 1_024;
 /// ...while they hold fewer records than this; so many keys are read at once, too.
 const BATCH: usize = 500;
+/// The artifacts of a batch are examined with about this many distinct SBOMs at a time.
+const SBOMS_IN_MEMORY: usize = 16;
 
 /// Selects the records for [`Notary::list`]. The default selects all of them, newest first.
 #[derive(Debug, Clone, Default)]
@@ -60,7 +62,7 @@ pub struct ListedRecord {
     pub time: Micros,
     /// The principal that wrote it.
     pub author: Option<String>,
-    /// The current verdict for the artifact, over all identities that the ledger knows.
+    /// The current verdict for the artifact under the default policy.
     pub current: Verdict,
     /// Whether this record is the current value.
     pub latest: bool,
@@ -75,6 +77,7 @@ pub struct Records {
     /// The log indexes that are still to be read.
     span: Range<u64>,
     leaves: u64,
+    is_restore_pending: bool,
 }
 
 impl Notary {
@@ -90,7 +93,8 @@ impl Notary {
             span.end = first_leaf_from(&ledger, until, span.clone()).await?;
         }
         let notary = self.for_verdicts().with_read_options(ReadOptions::new());
-        Ok(Records { notary, filter, checkpoint, span, leaves: 16 })
+        let is_restore_pending = awaits_acceptance(ledger.client()).await?;
+        Ok(Records { notary, filter, checkpoint, span, leaves: 16, is_restore_pending })
     }
 }
 
@@ -134,7 +138,7 @@ impl Records {
             }
         }
         for batch in rows.chunks_mut(BATCH) {
-            add_present(&self.notary, batch).await?;
+            self.add_present(batch).await?;
         }
         self.span = if filter.oldest_first { start + leaves..end } else { start..first };
         self.leaves = if rows.len() < BATCH { MAX_WINDOW.min(leaves * 2) } else { leaves.div_ceil(2) };
@@ -147,18 +151,34 @@ impl Records {
         }
         Ok(Some(rows))
     }
-}
 
-/// Fills in what the ledger says about these artifacts now.
-async fn add_present(notary: &Notary, rows: &mut [ListedRecord]) -> Result<(), Error> {
-    let keyed = rows.iter_mut().filter_map(|row| Some((Hash::from_hex(&row.record.hash).ok()?, row)));
-    let (artifacts, rows): (Vec<_>, Vec<_>) = keyed.map(|(key, row)| (Artifact::from_hash(key), row)).unzip();
-    let reviews = Lookup::new(notary).quiet().review(&artifacts).await?;
-    for (row, review) in rows.into_iter().zip(reviews) {
-        row.current = review.decisive().verdict;
-        row.latest = review.own.value_sha256.is_some() && review.own.decided_at == Some(row.index);
+    /// Fills in what the ledger says about these artifacts now.
+    async fn add_present(&self, rows: &mut [ListedRecord]) -> Result<(), Error> {
+        let keys: BTreeSet<_> = rows.iter().filter_map(|row| Hash::from_hex(&row.record.hash).ok()).collect();
+        let artifacts: Vec<_> = keys.into_iter().map(Artifact::from_hash).collect();
+        let mut lookup = Lookup::new(&self.notary).quiet();
+        let mut reviews = lookup.review(&artifacts).await?;
+        reviews.sort_by(|one, other| one.background.sbom.cmp(&other.background.sbom));
+        let by_sbom: Vec<_> =
+            reviews.chunk_by(|one, other| one.background.sbom == other.background.sbom).collect();
+        let mut present = BTreeMap::new();
+        for group in by_sbom.chunks(SBOMS_IN_MEMORY) {
+            for profile in lookup.examine(&group.concat()).await? {
+                let mut decision = evaluate(&GatePolicy::default(), &profile, &Support::default());
+                if self.is_restore_pending {
+                    decision.await_acceptance();
+                }
+                let Review { artifact, own, .. } = &profile.review;
+                present.insert(artifact.key(), (decision.verdict(), own.value_sha256.and(own.decided_at)));
+            }
+            lookup.facts.forget_files();
+        }
+        for row in rows {
+            let Some((verdict, decided_at)) = present.get(&row.record.hash) else { continue };
+            (row.current, row.latest) = (*verdict, *decided_at == Some(row.index));
+        }
+        Ok(())
     }
-    Ok(())
 }
 
 impl Filter {

@@ -1,4 +1,4 @@
-//! Makes the reads that the [rule](crate::rule) asks for.
+//! Makes the reads that the [rule](quorate_verdict::rule) asks for.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,17 +6,14 @@ use std::sync::Arc;
 use futures::{StreamExt as _, TryStreamExt as _};
 use quorate_client::{Bytes, CertifiedCheckpoint, Hash, Query, Revision, ScanPage, Value};
 use quorate_keys::registry::ATTESTATION;
+use quorate_verdict::rule::{Facts, Judgement, Needs, ParsedFile, Profile, Review, Slot};
+use quorate_verdict::{Artifact, Identity, Kind, StoredFile, Verdict};
 
 use super::handle::Notary;
 use super::histories::{CALLS_IN_FLIGHT, Current, PAGE, newest};
-use crate::artifact::{Artifact, Kind};
 use crate::error::Error;
-use crate::identity::Identity;
 use crate::observer::Observer;
-use crate::rule::{Facts, Judgement, Needs, ParsedFile, Profile, Review, Slot};
 use crate::source::{OTHER_DIGEST_LENGTHS, blocking, other_digests};
-use crate::stored_file::StoredFile;
-use crate::verdict::Verdict;
 
 const FILES_IN_FLIGHT: usize = 8;
 /// Listing one key of the index of attestations takes about as long as hashing this many bytes with the other algorithms.
@@ -28,7 +25,7 @@ const MIN_LISTED_KEYS: usize = 16;
 /// A series of reads from one ledger. No key is read twice, so use a new one for each decision.
 #[derive(Debug)]
 pub struct Lookup {
-    notary: Notary,
+    pub(super) notary: Notary,
     pub(super) facts: Facts,
     /// The revision of each key that was read, unless it was never written.
     pub(super) revisions: BTreeMap<String, Revision>,
@@ -39,6 +36,10 @@ pub struct Lookup {
     /// Whether the history of a trusted record is left unread. A write that lifts nothing does not depend on it.
     is_shallow: bool,
     is_quiet: bool,
+    /// Whether the records were searched for withdrawals without alias entries.
+    pub(super) has_searched: bool,
+    /// The index of attestations is known to have at least this many keys.
+    index_at_least: usize,
     /// The whole index of attestations by subject, if it is small enough.
     index: Option<BTreeMap<String, Vec<Bytes>>>,
     other_digests: BTreeMap<Hash, Vec<String>>,
@@ -62,6 +63,8 @@ impl Lookup {
             replaced: BTreeSet::new(),
             is_shallow: false,
             is_quiet: false,
+            has_searched: false,
+            index_at_least: 0,
             index: None,
             other_digests: BTreeMap::new(),
         }
@@ -83,6 +86,9 @@ impl Lookup {
     /// Reads what the records say about each artifact. The reviews are in the artifacts' order.
     pub async fn review(&mut self, artifacts: &[Artifact]) -> Result<Vec<Review>, Error> {
         let mut reviews = self.complete(|facts| facts.review(artifacts)).await?;
+        if self.index_in_memory().await? {
+            reviews = self.complete(|facts| facts.review(artifacts)).await?;
+        }
         // A commit without a record of its own may have one of `immudb_wrapper`, under a key that is also computed from its bytes.
         for review in &mut reviews {
             let commit = &review.artifact;
@@ -124,14 +130,11 @@ impl Lookup {
     async fn prepare(&mut self, reviews: &[Review]) -> Result<(), Error> {
         let artifacts = reviews.iter().map(|review| &review.artifact);
         let is_new = |it: &&Artifact| it.kind == Kind::File && !self.other_digests.contains_key(&it.sha256);
-        let files: Vec<Artifact> = artifacts.clone().filter(is_new).cloned().collect();
-        // A webhook keeps its decisions on images until something that it read changes, so it must not read the whole index.
-        let scanned = artifacts.filter(|it| !matches!(it.kind, Kind::Component | Kind::Image));
-        let scans: usize = scanned.map(|it| 1 + it.aliases.len()).sum();
-        if self.index.is_none() && (!files.is_empty() || scans >= MIN_LISTED_KEYS) {
+        let files: Vec<Artifact> = artifacts.filter(is_new).cloned().collect();
+        if !files.is_empty() {
             let bytes: u64 = files.iter().map(|file| file.size).sum();
             let hashing = usize::try_from(bytes / BYTES_PER_LISTED_KEY).unwrap_or(usize::MAX / 2);
-            self.list_index(MIN_LISTED_KEYS + scans * KEYS_PER_SCAN + hashing).await?;
+            self.list_index(MIN_LISTED_KEYS + files.len() * KEYS_PER_SCAN + hashing).await?;
         }
         let mut lengths = OTHER_DIGEST_LENGTHS.to_vec();
         if let Some(index) = &self.index {
@@ -148,7 +151,11 @@ impl Lookup {
     }
 
     async fn list_index(&mut self, limit: usize) -> Result<(), Error> {
+        if self.index.is_some() || limit <= self.index_at_least.saturating_mul(2) {
+            return Ok(());
+        }
         let Some(all) = self.notary.scan_if_few(ATTESTATION.prefix(), limit, false).await? else {
+            self.index_at_least = limit;
             return Ok(());
         };
         let mut index = BTreeMap::<_, Vec<_>>::new();
@@ -183,12 +190,16 @@ impl Lookup {
         }
     }
 
-    async fn read(&mut self, Needs { keys, subjects, files }: Needs) -> Result<(), Error> {
+    async fn read(&mut self, Needs { keys, subjects, files, transactions, .. }: Needs) -> Result<(), Error> {
+        // A gate keeps a decision until something that it read changes, so it lists the whole index only if that saves many scans.
+        if subjects.len() >= MIN_LISTED_KEYS {
+            self.list_index(subjects.len() * KEYS_PER_SCAN).await?;
+        }
         let keys = Vec::from_iter(keys);
         let read_keys = async {
             let observer: &dyn Observer = if self.is_quiet { &() } else { &*self.notary.observer };
             let current = self.notary.read_current(&keys, observer).await?;
-            let suffices = |key: &str, value: &Value| self.is_shallow && is_trusted_record(key, value);
+            let suffices = |key: &str, value: &Value| self.is_shallow && is_approval(key, value);
             let histories = self.notary.read_histories(&current, suffices).await?;
             Ok::<_, Error>((current, histories))
         };
@@ -197,7 +208,11 @@ impl Lookup {
             futures::stream::iter(listings).buffer_unordered(CALLS_IN_FLIGHT).try_collect::<Vec<_>>();
         let files: Vec<_> = files.into_iter().map(|file| self.file(file)).collect();
         let files = futures::stream::iter(files).buffer_unordered(FILES_IN_FLIGHT).try_collect::<Vec<_>>();
-        let ((current, mut histories), listings, files) = futures::try_join!(read_keys, listings, files)?;
+        let ((current, mut histories), listings, files, transactions) =
+            futures::try_join!(read_keys, listings, files, self.notary.provenances(transactions))?;
+        for (index, (author, unmarked)) in transactions {
+            self.facts.add_transaction(index, author, unmarked);
+        }
         self.add_current(current);
         for key in &keys {
             self.facts.add_history(key, histories.remove(key).unwrap_or_default());
@@ -212,7 +227,7 @@ impl Lookup {
     fn add_current(&mut self, Current { entries, checkpoint }: Current) {
         self.checkpoint = newest(self.checkpoint.take(), checkpoint);
         for (key, entry) in entries {
-            let is_replaced = |value: &Value| !value.is_amendment() && is_trusted_record(&key, value);
+            let is_replaced = |value: &Value| !value.is_amendment() && is_approval(&key, value);
             if self.is_shallow && entry.value.as_ref().is_some_and(is_replaced) {
                 self.replaced.insert(key.clone());
             }
@@ -234,12 +249,14 @@ impl Lookup {
     }
 
     async fn file(&self, file: StoredFile) -> Result<ParsedFile, Error> {
-        let bytes = file.fetch(&self.notary.ledger, self.notary.read_options).await?;
+        let bytes = super::files::fetch_file(&file, &self.notary.ledger, self.notary.read_options).await?;
         blocking("parsing an SBOM", move || Ok(ParsedFile::new(file, &bytes.unwrap_or_default()))).await
     }
 }
 
-fn is_trusted_record(key: &str, value: &Value) -> bool {
-    matches!(Slot::parse(key), Some(Slot::Record(_)))
+/// A value without a mark may be an ordinary writer's, and hide an untrust.
+fn is_approval(key: &str, value: &Value) -> bool {
+    value.mark().is_some()
+        && matches!(Slot::parse(key), Some(Slot::Record(_)))
         && Verdict::of(key.as_bytes(), Some(&value.value)) == Verdict::Trusted
 }

@@ -9,15 +9,13 @@ use std::time::Duration;
 use futures::TryStreamExt as _;
 use quorate_client::{Hash, LogIndex, LogRecord, OpKind, PutOptions, ReadOptions, Transaction};
 use quorate_keys::{Key, registry};
+use quorate_verdict::rule::{Plan, Slot};
+use quorate_verdict::{Artifact, Kind, Record, Status, Verdict};
 
 use super::change::Change;
 use super::handle::Notary;
 use super::lookup::Lookup;
-use crate::artifact::{Artifact, Kind};
 use crate::error::Error;
-use crate::record::{Record, Status};
-use crate::rule::{Plan, Slot};
-use crate::verdict::Verdict;
 
 /// Holds the size of the log that the last migration covered, so that a check can skip that part.
 const MIGRATED: Key = registry::MIGRATED_AND_SEALED.root();
@@ -57,11 +55,10 @@ impl Notary {
         if dry_run {
             return Ok(migration);
         }
-        self.write(migration.artifacts.clone().into(), Change::Index.into()).await?;
+        self.write(migration.artifacts.clone().into(), Change::Index { seals: true }.into()).await?;
         if mark.is_none_or(|mark| size.saturating_sub(mark) >= MARK_INTERVAL) {
-            self.ledger
-                .commit(Transaction::new().put_reserved(MIGRATED, size.to_string(), PutOptions::new()))
-                .await?;
+            let transaction = Transaction::new().put_reserved(MIGRATED, size.to_string(), PutOptions::new());
+            self.ledger.commit(transaction).await?;
         }
         Ok(migration)
     }
@@ -106,8 +103,6 @@ impl Notary {
                 found.has_records = true;
                 if record.status != Status::Trusted {
                     found.records.insert(key, Some(record));
-                } else if !value.is_amendment() {
-                    found.records.remove(&key);
                 }
             }
         }

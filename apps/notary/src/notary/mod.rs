@@ -9,20 +9,23 @@ mod files;
 mod handle;
 mod histories;
 mod import;
+mod indexing;
 mod inspect;
 mod list;
 mod lookup;
 mod migrate;
 mod notarize;
+mod people;
 mod reapply;
 mod receipts;
 mod replay;
 mod retract;
-mod retrust;
 mod review;
 mod write;
+mod writers;
 
-pub use authenticate::{Authentication, Endorsement, Finding, Requirements};
+pub use authenticate::{Authentication, Finding, Requirements, awaits_acceptance};
+pub use files::{fetch_file, store_file};
 pub use handle::Notary;
 pub use import::{AdvisoryState, ImportOptions, Imported};
 pub use inspect::Inspection;
@@ -30,10 +33,10 @@ pub use list::{Filter, ListedRecord, Records};
 pub use lookup::Lookup;
 pub use migrate::Migration;
 pub use notarize::{Claim, NotarizeOptions};
+pub use quorate_verdict::rule::RECORD_RANGES;
 pub use reapply::{Reapplied, Withdrawn};
 pub use receipts::receipt_file;
 pub use retract::{Retractable, Retracted, RetractedCounts, RetractionPlan};
-pub use retrust::RetrustPolicy;
 pub use write::Recorded;
 
 #[cfg(test)]

@@ -4,21 +4,18 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use quorate_client::files::read_list;
-use quorate_core::hash::sha256;
+use quorate_core::hash::{Hash, sha256};
 use quorate_keys::registry::SBOM;
+use quorate_verdict::rule::AdvisoryRange;
+use quorate_verdict::{Artifact, Identity, Kind, Record, Status};
 
 use super::advisories::range_of;
 use super::change::Change;
 use super::handle::Notary;
 use super::write::{Operation, Recorded};
-use crate::artifact::{Artifact, Kind};
-use crate::error::Error;
-use crate::identity::Identity;
+use crate::error::{AdvisoryError, Error};
 use crate::observer::Notice;
-use crate::record::{Record, Status};
-use crate::rule::AdvisoryRange;
-use crate::source::{Artifacts, ParsedSbom, blocking, parse_sbom};
-use crate::stored_file::StoredFile;
+use crate::source::{Artifacts, OTHER_DIGEST_LENGTHS, ParsedSbom, blocking, other_digests, parse_sbom};
 
 /// What the writer states in a record. The ledger proves that it was stated, not that it is true.
 #[derive(Debug, Clone, Default)]
@@ -31,8 +28,23 @@ pub struct Claim {
 
 impl Claim {
     /// The range that withdrawing an artifact with this claim would state; `None` if the artifact would get a record.
+    /// Fails for a package URL that names neither a version nor a range.
     pub fn range_of(&self, artifact: &Artifact, status: Status) -> Result<Option<AdvisoryRange>, Error> {
+        require_version(artifact)?;
         Ok(range_of(artifact, status, &self.attributes)?)
+    }
+}
+
+/// Withdrawing a package without a version would stop none of its releases. A component of an SBOM may really have no version, so it
+/// is withdrawn as it is listed.
+fn require_version(artifact: &Artifact) -> Result<(), AdvisoryError> {
+    match (artifact.kind, artifact.identity()) {
+        (Kind::Package, Identity::Package(package))
+            if package.version().is_empty() && package.range()?.is_none() =>
+        {
+            Err(AdvisoryError::NoVersion(package.to_string()))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -46,15 +58,17 @@ pub struct NotarizeOptions {
     pub sbom: Option<PathBuf>,
     /// A directory in which to save a receipt for each artifact; see [`receipt_file`](crate::receipt_file).
     pub receipt_dir: Option<PathBuf>,
-    /// Lifts an untrust deliberately: without a warning, and also where the ledger's [`RetrustPolicy`](crate::RetrustPolicy)
-    /// requires it. It does not apply to the components of an SBOM.
+    /// Lifts an untrust or the status unsupported, which is otherwise an error. It needs the right to lift, and does not apply to
+    /// the components of an SBOM.
     pub retrust: bool,
+    /// Repeating a call with the same key returns the first result and writes nothing.
+    pub idempotency_key: Option<Vec<u8>>,
 }
 
 impl Notary {
-    /// Records artifacts as trusted, replacing any earlier status. Components of an SBOM keep an existing record.
+    /// Records artifacts as trusted. An approval adds to an earlier record, and components of an SBOM keep theirs.
     ///
-    /// An artifact still fails if another of its identities is untrusted; a notice reports that. Large sets take several
+    /// Without [`NotarizeOptions::retrust`], nothing is written if any artifact is withdrawn. Large sets take several
     /// transactions, so a failure can leave some artifacts recorded: see [`Error::Incomplete`].
     pub async fn notarize(
         &self,
@@ -85,13 +99,17 @@ impl Notary {
             self.admit(artifacts.distinct(), &change).await?;
             with_sbom.extend(self.attach(&sboms, &mut artifacts).await?);
         }
-        let encode = |artifact: &Artifact, _| {
+        let digests = other_digests_of(artifacts.distinct()).await?;
+        let encode = |artifact: &Artifact, previous: Option<Record>| {
             let attributes = if artifact.kind == Kind::Component { attributes } else { &with_sbom };
-            Record::new(artifact, Status::Trusted, signer, attributes).to_bytes()
+            let mut record = Record::new(artifact, Status::Trusted, signer, attributes);
+            record.digests = digests.get(&artifact.sha256).cloned().unwrap_or_default();
+            previous.into_iter().fold(record, Record::added_to).to_bytes()
         };
         let change = Change::Record { status: Status::Trusted, encode: &encode, retrust: options.retrust };
-        self.write(artifacts, Operation { receipt_dir: options.receipt_dir.as_deref(), ..change.into() })
-            .await
+        let (receipt_dir, idempotency_key) =
+            (options.receipt_dir.as_deref(), options.idempotency_key.as_deref());
+        self.write(artifacts, Operation { change, receipt_dir, idempotency_key }).await
     }
 
     /// Like [`Notary::notarize`], for records that the caller has encoded, as the Python package does for `immudb_wrapper`.
@@ -192,7 +210,8 @@ impl Notary {
         }
         let mut attributes = Vec::new();
         for (number, (bytes, format, components)) in (1..).zip(sboms) {
-            let file = StoredFile::store(&self.ledger, self.read_options, SBOM.directory(), &bytes).await?;
+            let file =
+                super::files::store_file(&self.ledger, self.read_options, SBOM.directory(), &bytes).await?;
             let fields = [
                 ("sha256", file.sha256),
                 ("size", file.size.to_string()),
@@ -203,6 +222,21 @@ impl Notary {
         }
         Ok(attributes)
     }
+}
+
+/// The digests of files under the other algorithms by which an attestation can name them, by SHA-256. A record stores them, so that
+/// a check without the file finds the same attestations.
+async fn other_digests_of(artifacts: &[Artifact]) -> Result<BTreeMap<Hash, Vec<String>>, Error> {
+    let files: Vec<_> = artifacts.iter().filter(|it| it.kind == Kind::File).cloned().collect();
+    let threads = std::thread::available_parallelism().map_or(1, usize::from);
+    let hash = |files: &[Artifact]| {
+        let files = files.to_vec();
+        let digests = |file: &Artifact| Ok((file.sha256, other_digests(file, &OTHER_DIGEST_LENGTHS)?));
+        blocking("hashing", move || files.iter().map(digests).collect::<Result<Vec<_>, Error>>())
+    };
+    let parts =
+        futures::future::try_join_all(files.chunks(files.len().div_ceil(threads).max(1)).map(hash)).await?;
+    Ok(parts.into_iter().flatten().collect())
 }
 
 /// An artifact for each further identity of a component that can have a record, except its source package.

@@ -7,17 +7,16 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_client::{Error as ClientError, Hash, LogIndex, Precondition, Transaction};
+use quorate_verdict::rule::{
+    AdvisoryRange, Contents, Document, LostArtifact, LostFacts, Origin, Profile, Review,
+};
+use quorate_verdict::{Artifact, Outcome, Record, Status, Verdict};
 
 use super::advisories::{Additions, batches};
 use super::change::Change;
 use super::handle::Notary;
 use super::lookup::Lookup;
-use super::retrust::RetrustPolicy;
-use crate::artifact::Artifact;
 use crate::error::Error;
-use crate::record::{Record, Status};
-use crate::rule::{AdvisoryRange, Contents, Document, LostArtifact, LostFacts, Origin, Profile, Review};
-use crate::verdict::{Outcome, Verdict};
 
 /// The artifacts that are examined, or whose records are deleted, at a time.
 const BATCH: usize = 500;
@@ -34,8 +33,6 @@ pub struct Reapplied {
     pub ranges: Vec<AdvisoryRange>,
     /// The number of exceptions that are ended, because the lost history had ended or changed them.
     pub ended_exceptions: usize,
-    /// Whether the ledger requires `--retrust` again.
-    pub requires_retrust: bool,
     /// What cannot be reapplied without the risk of conferring trust. Each is a sentence for the administrator.
     pub manual: Vec<String>,
     /// The SBOMs and attestations that stay lost. None of them lists a withdrawn component for an artifact that passes.
@@ -61,7 +58,6 @@ impl Reapplied {
             && self.unapproved.is_empty()
             && self.ranges.is_empty()
             && self.ended_exceptions == 0
-            && !self.requires_retrust
     }
 }
 
@@ -80,8 +76,10 @@ impl Notary {
         let withdrawn: Vec<_> = lost.artifacts.iter().filter(|it| it.withdrawal.is_some()).collect();
         for batch in withdrawn.chunks(BATCH) {
             let profiles = self.current_profiles(batch, dry_run).await?;
-            let missing =
-                batch.iter().zip(&profiles).filter_map(|(it, now)| it.lost_withdrawal(now.as_ref()));
+            let missing = batch
+                .iter()
+                .zip(&profiles)
+                .filter_map(|(it, now)| Comparison(it).lost_withdrawal(now.as_ref()));
             done.withdrawn.extend(self.withdraw(missing.collect(), dry_run).await?);
         }
         let planned: BTreeSet<_> =
@@ -94,10 +92,10 @@ impl Notary {
             let mut deletions = Transaction::new();
             for (it, now) in batch.iter().zip(&profiles) {
                 done.add_documents(it, now.as_ref(), lost.cut_off);
-                if let Some(withdrawn) = it.lost_refusal(now.as_ref()) {
+                if let Some(withdrawn) = Comparison(it).lost_refusal(now.as_ref()) {
                     missing.push(withdrawn);
                 } else if let Some(now) =
-                    now.as_ref().filter(|now| it.has_ended_approval(&now.review, lost.cut_off))
+                    now.as_ref().filter(|now| Comparison(it).has_ended_approval(&now.review, lost.cut_off))
                 {
                     // The condition keeps a concurrent untrust as the current value, which earlier releases read.
                     let revision = now.review.own.written.map(|(_, revision)| revision);
@@ -112,11 +110,6 @@ impl Notary {
             if !dry_run && !deletions.is_empty() {
                 self.ledger.commit(deletions).await?;
             }
-        }
-        done.requires_retrust = lost.requires_retrust
-            && or_absent(self.retrust_policy().await, dry_run)? != Some(RetrustPolicy::Explicit);
-        if done.requires_retrust && !dry_run {
-            self.set_retrust_policy(RetrustPolicy::Explicit).await?;
         }
         let unattributed = |key| {
             format!("the lost writes to {key} may have caused refusals: check what depends on that key")
@@ -212,14 +205,17 @@ fn or_absent<T>(result: Result<T, Error>, may_be_absent: bool) -> Result<Option<
     }
 }
 
-impl LostArtifact {
+/// Compares what the lost history held about an artifact with the restored ledger.
+struct Comparison<'a>(&'a LostArtifact);
+
+impl Comparison<'_> {
     fn withdrawn(&self, severity: Outcome, reason: String) -> Withdrawn {
         let status = if severity == Outcome::Unsupported { Status::Unsupported } else { Status::Untrusted };
-        Withdrawn { artifact: self.artifact.clone(), status, reason }
+        Withdrawn { artifact: self.0.artifact.clone(), status, reason }
     }
 
     fn lost_withdrawal(&self, now: Option<&Profile>) -> Option<Withdrawn> {
-        let (status, index) = self.withdrawal?;
+        let (status, index) = self.0.withdrawal?;
         let severity = Verdict::from(status).outcome();
         let is_missing = now.is_none_or(|now| withdrawal(now.review.own.verdict) < severity);
         is_missing.then(|| {
@@ -233,7 +229,7 @@ impl LostArtifact {
     /// The facts under the artifact's own key are also compared on their own. They count for artifacts that only its bytes connect
     /// with it, such as another image of an index, and which its other refusals do not reach.
     fn lost_refusal(&self, now: Option<&Profile>) -> Option<Withdrawn> {
-        let then = &self.profile;
+        let then = &self.0.profile;
         let own_now = now.map_or(Outcome::Passed, |now| withdrawal(now.review.own.verdict));
         let identity_now = now.map_or(Outcome::Passed, |now| by_identity(&now.review));
         let alias = then.review.withdrawal.as_ref().and_then(|it| it.withdrawn_as.as_ref());
@@ -248,7 +244,7 @@ impl LostArtifact {
         ];
         for (only_own, covered) in [(true, own_now), (false, identity_now)] {
             let worst = |profile: &Profile| {
-                let documents = profile.documents.iter().filter(|it| !only_own || self.owns(it));
+                let documents = profile.all_documents().filter(|it| !only_own || self.leads_to(profile, it));
                 documents.filter_map(by_document).max()
             };
             let covered = now.and_then(worst).map_or(covered, |(severity, _)| severity.max(covered));
@@ -261,12 +257,18 @@ impl LostArtifact {
 
     /// Whether a document is stated under the artifact's own digest.
     fn owns(&self, document: &Document) -> bool {
-        document.key.contains(&self.artifact.key())
+        document.key.contains(&self.0.artifact.key())
+    }
+
+    /// Whether a document is the artifact's own, or is nested in one of its own.
+    fn leads_to(&self, profile: &Profile, document: &Document) -> bool {
+        let Some(first) = document.path.first() else { return self.owns(document) };
+        profile.documents.iter().any(|root| root.index == first.index && self.owns(root))
     }
 
     /// Whether the restored ledger counts an approval that the lost history had deleted, overwritten or retracted.
     fn has_ended_approval(&self, now: &Review, cut_off: LogIndex) -> bool {
-        let then = &self.profile.review;
+        let then = &self.0.profile.review;
         let still_counted = |index| {
             then.own.verdict == Verdict::Trusted
                 && then.background.records.iter().any(|record| record.index == index)
@@ -286,16 +288,13 @@ impl Reapplied {
         let then = &lost.profile.documents;
         let now_documents = now.map_or(&[][..], |now| &now.documents);
         let is_in = |all: &[Document], document: &Document| all.iter().any(|it| it.origin == document.origin);
-        let is_own = |document: &&Document| lost.owns(document);
+        let is_own = |document: &&Document| Comparison(lost).owns(document);
         self.lost_documents += then.iter().filter(is_own).filter(|it| !is_in(now_documents, it)).count();
         if now.is_some_and(|now| now.review.is_untrusted()) || lost.profile.review.is_untrusted() {
             return;
         }
         for document in now_documents.iter().filter(is_own) {
-            if matches!(document.origin, Origin::Attested(_))
-                && document.index < cut_off
-                && !is_in(then, document)
-            {
+            if document.origin != Origin::Erased && document.index < cut_off && !is_in(then, document) {
                 let command = document.retract_command(key);
                 self.manual
                     .push(format!("{} was retracted, and counts again: run `{command}`", document.name()));

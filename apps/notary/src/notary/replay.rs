@@ -10,11 +10,11 @@ use quorate_client::{
     TransactionRecord,
 };
 use quorate_core::hash::sha256;
+use quorate_verdict::rule::Slot;
 
 use super::change::Draft;
 use super::handle::Notary;
 use crate::error::Error;
-use crate::rule::Slot;
 
 /// The key of the transaction that begins with the artifact at this position. An operation can take several transactions.
 pub(super) fn transaction_key(key: &[u8], position: usize) -> Vec<u8> {
@@ -80,6 +80,9 @@ fn rebuild(first: TransactionRecord) -> Option<(Transaction, BTreeMap<Slot, Vec<
         let mut options = PutOptions::new();
         if let Some(content_type) = value.content_type() {
             options = options.content_type(content_type);
+        }
+        if let Some(mark) = value.mark() {
+            options = options.mark(mark);
         }
         if value.is_amendment() {
             options = options.amendment();

@@ -11,12 +11,11 @@ use quorate_keys::registry::{
     ADVISORY, ATTESTATION, ATTESTATION_DOCUMENT, EXCEPTION, EXPLICIT_RETRUST, RANGE, RETRACTION_REASON,
     RETRACTIONS, SBOM, SEAL,
 };
+use quorate_verdict::rule::{Content, Origin, Repair, Restore, Retraction, Retractions, Slot, Write};
+use quorate_verdict::{Artifact, Record};
 
 use super::handle::Notary;
-use crate::artifact::Artifact;
 use crate::error::Error;
-use crate::record::Record;
-use crate::rule::{Origin, Repair, Restore, Retraction, Retractions, Slot};
 
 /// Keeps a retraction well below the largest value.
 const RANGES_PER_RETRACTION: usize = 10_000;
@@ -240,7 +239,15 @@ impl Notary {
     #[expect(clippy::disallowed_methods, reason = "`add_keys` admits only registered keys")]
     async fn repair(&self, keys: &[String], retractions: &Retractions) -> Result<usize, Error> {
         let current = self.read_current(keys, &()).await?;
-        let histories = self.read_histories(&current, |_, _| false).await?;
+        let mut histories = self.read_histories(&current, |_, _| false).await?;
+        let is_unmarked = |write: &&Write| matches!(write.content, Content::Put { authority: None, .. });
+        let unmarked = histories.values().flatten().filter(is_unmarked).map(|write| write.index);
+        let provenances = self.provenances(unmarked.collect()).await?;
+        for write in histories.values_mut().flatten() {
+            if let Content::Put { authority: authority @ None, .. } = &mut write.content {
+                *authority = Some(provenances[&write.index].1);
+            }
+        }
         let sealed = self.sealed(histories.keys().cloned()).await?;
         let mut transaction = Transaction::new();
         let mut bytes = 0;

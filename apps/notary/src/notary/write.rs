@@ -13,6 +13,8 @@ use quorate_client::files::create_directory;
 use quorate_client::{
     CertifiedCheckpoint, Committed, Error as ClientError, Hash, LogIndex, Micros, Revision, TreeSize,
 };
+use quorate_verdict::rule::{AdvisoryRange, Slot};
+use quorate_verdict::{Artifact, Identity, Kind, Status};
 
 use super::attempt::{Done, Mode};
 use super::change::{Change, Draft};
@@ -20,13 +22,8 @@ use super::handle::{BATCH, IN_FLIGHT, Notary};
 use super::lookup::Lookup;
 use super::receipts::save_receipts;
 use super::replay::transaction_key;
-use super::retrust::RetrustPolicy;
-use crate::artifact::{Artifact, Kind};
 use crate::error::{AdvisoryError, Error};
-use crate::identity::Identity;
 use crate::observer::{Notice, Progress, Stage};
-use crate::record::Status;
-use crate::rule::{AdvisoryRange, Slot};
 use crate::source::{Artifacts, blocking};
 
 /// One of the conflicting writers succeeds in each round, so this is also the number of them that can be served at once.
@@ -76,13 +73,12 @@ impl Notary {
         operation: Operation<'_>,
     ) -> Result<Recorded, Error> {
         let (all, status) = (artifacts.distinct().to_vec(), operation.change.status());
-        let can_read = match (self.admit(&all, &operation.change).await, operation.idempotency_key) {
-            // A repetition lifts nothing. Each attempt enforces the policy again before it writes.
-            (Err(Error::RetrustRequired { .. }), Some(key)) if self.committed_with(key).await?.is_some() => {
-                true
-            }
+        match (self.admit(&all, &operation.change).await, operation.idempotency_key) {
+            // A repetition lifts nothing. Each attempt checks again before it writes.
+            (Err(Error::RetrustRequired { .. }), Some(key)) if self.committed_with(key).await?.is_some() => {}
             (result, _) => result?,
-        };
+        }
+        let marks_indexed = self.index_withdrawals(&operation.change).await?;
         if let Some(directory) = operation.receipt_dir {
             create_directory(directory)?;
         }
@@ -91,7 +87,9 @@ impl Notary {
         let batches: Vec<_> = all
             .chunks(BATCH)
             .enumerate()
-            .map(|(number, batch)| self.write_batch(batch, number * BATCH, &operation, can_read))
+            .map(|(number, batch)| {
+                self.write_batch(batch, number * BATCH, &operation, marks_indexed && number == 0)
+            })
             .collect();
         let mut batches = futures::stream::iter(batches).buffered(IN_FLIGHT);
         while let Some((done, mut result)) = batches.next().await {
@@ -115,46 +113,34 @@ impl Notary {
         if !kept.is_empty() {
             recorded.artifacts.notify(&*self.observer, Notice::ComponentsKept(kept.len()));
         }
-        let is_replaced =
-            |it: &Artifact| recorded.position(it).is_some_and(|(_, revision)| revision.get() > 1);
-        let unchecked =
-            all.iter().filter(|it| !can_read && (it.kind == Kind::Image || is_replaced(it))).count();
-        if unchecked > 0 {
-            recorded.artifacts.notify(&*self.observer, Notice::WrittenUnchecked(unchecked));
-        }
         recorded.artifacts.remove(&kept);
         Ok(recorded)
     }
 
-    /// Refuses to trust a version range, and enforces the ledger's retrust policy, before anything is written. Returns whether the
-    /// caller may read the ledger: the role `writer` may not, but it can notarize.
-    pub(super) async fn admit(&self, artifacts: &[Artifact], change: &Change<'_>) -> Result<bool, Error> {
+    /// Refuses to trust a version range, and to lift anything by accident, before anything is written.
+    pub(super) async fn admit(&self, artifacts: &[Artifact], change: &Change<'_>) -> Result<(), Error> {
         if change.status() == Status::Trusted
             && let Some(range) = artifacts.iter().find(|it| is_range(it))
         {
             return Err(AdvisoryError::RangeNotTrustable(range.name.clone()).into());
         }
-        if !change.can_lift_untrust() {
-            return Ok(true);
+        if change.can_lift() && !change.retrusts() {
+            let judgements = Lookup::new(self).shallow_if(change.is_routine()).judge(artifacts).await?;
+            change.refuse_lifts(artifacts, &judgements)?;
         }
-        match self.retrust_policy().await {
-            Ok(RetrustPolicy::Warn) => Ok(true),
-            Ok(RetrustPolicy::Explicit) => {
-                if !change.retrusts() {
-                    let judgements =
-                        Lookup::new(self).shallow_if(change.is_routine()).judge(artifacts).await?;
-                    change.refuse_untrusted(artifacts, &judgements)?;
-                }
-                Ok(true)
-            }
-            Err(Error::Client(ClientError::Denied { .. }))
-                if change.status() == Status::Trusted
-                    && artifacts.iter().all(|it| it.kind != Kind::Component) =>
-            {
-                Ok(false)
-            }
-            Err(error) => Err(error),
+        Ok(())
+    }
+
+    /// Writes the alias entries that the withdrawals of earlier releases lack. Returns whether the ledger must be marked as indexed.
+    async fn index_withdrawals(&self, change: &Change<'_>) -> Result<bool, Error> {
+        if matches!(change, Change::Index { .. }) {
+            return Ok(false);
         }
+        let Some(withdrawn) = self.unindexed_withdrawals().await? else { return Ok(false) };
+        for batch in withdrawn.chunks(BATCH) {
+            self.write_batch(batch, 0, &Change::Index { seals: false }.into(), false).await.1?;
+        }
+        Ok(true)
     }
 
     /// Returns the transactions that were committed even if a later one fails. `position` is that of the batch in the operation.
@@ -163,16 +149,21 @@ impl Notary {
         mut artifacts: &[Artifact],
         mut position: usize,
         operation: &Operation<'_>,
-        can_read: bool,
+        marks_indexed: bool,
     ) -> (Vec<Done>, Result<(), Error>) {
         let mut done = Vec::new();
         let mut conflicts = 0;
         let mut only_amends = false;
         while !artifacts.is_empty() {
             // An untrust only amends, so it cannot undo a concurrent write, and no other writer may hold it up.
-            let is_unconditional = conflicts == MAX_CONFLICTS && !operation.change.can_lift_untrust();
+            let is_unconditional = conflicts == MAX_CONFLICTS && !operation.change.can_lift();
             let key = operation.idempotency_key.map(|key| transaction_key(key, position));
-            let mode = Mode { can_read, only_amends, is_unconditional, idempotency_key: key.as_deref() };
+            let mode = Mode {
+                marks_indexed: marks_indexed && done.is_empty(),
+                only_amends,
+                is_unconditional,
+                idempotency_key: key.as_deref(),
+            };
             match self.attempt(artifacts, &operation.change, mode).await {
                 Ok((draft, committed)) => {
                     artifacts = &artifacts[draft.artifacts..];
@@ -180,15 +171,15 @@ impl Notary {
                     done.push((draft, committed));
                 }
                 Err(Error::Client(error))
-                    if !only_amends && (error.needs_amendment() || error.needs_signature()) =>
+                    if !only_amends
+                        && (error.needs_amendment()
+                            || error.needs_signature()
+                            || (error.is_sealed() && operation.change.retrusts())) =>
                 {
                     only_amends = true;
                 }
                 Err(Error::Client(ClientError::Rejected(rejection))) if rejection.precondition.is_some() => {
                     conflicts += 1;
-                    if !can_read {
-                        return (done, Err(Error::CannotCheckUntrusts));
-                    }
                     if conflicts > MAX_CONFLICTS {
                         return (done, Err(ClientError::Rejected(rejection).into()));
                     }
@@ -200,13 +191,11 @@ impl Notary {
     }
 }
 
-/// A comma alone does not count, because some ecosystems, such as Homebrew, have versions that contain one.
 fn is_range(artifact: &Artifact) -> bool {
-    let (Kind::Package, Identity::Package(mut package)) = (artifact.kind, artifact.identity()) else {
+    let (Kind::Package, Identity::Package(package)) = (artifact.kind, artifact.identity()) else {
         return false;
     };
-    package.version = package.version.replace(',', ".");
-    !matches!(package.range(), Ok(None))
+    package.is_range()
 }
 
 impl Recorded {

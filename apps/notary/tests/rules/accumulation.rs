@@ -45,7 +45,7 @@ async fn the_first_sbom_of_files_that_were_recorded_many_times_still_counts() {
     let mut expected = [1; 20];
     expected[19] = 2;
     assert_eq!(concerns(&fixture, "dist").await, expected);
-    assert_eq!(fixture.verdicts("dist").await, [Verdict::Trusted; 20]);
+    assert_eq!(fixture.verdicts("dist").await, [Verdict::Untrusted; 20]);
 }
 
 /// With few attestations their index is listed as a whole. With many, the file is hashed with every algorithm.
@@ -97,7 +97,8 @@ async fn a_retraction_repairs_the_values_that_earlier_releases_read() {
     let [lifted, forged] = ["pkg:npm/lifted@1", "pkg:npm/forged@1"];
     let plain = NotarizeOptions::default();
     admin.untrust(&fixture.hash(lifted).await, &Claim::default()).await.unwrap();
-    thief.notarize(&fixture.hash(&format!("{lifted} {forged}")).await, &plain).await.unwrap();
+    let lift = NotarizeOptions { retrust: true, ..NotarizeOptions::default() };
+    thief.notarize(&fixture.hash(&format!("{lifted} {forged}")).await, &lift).await.unwrap();
     // Neither of these saw the untrust, so neither has decided to lift it.
     admin.notarize(&fixture.hash(lifted).await, &plain).await.unwrap();
     ci.notarize(&fixture.hash(lifted).await, &plain).await.unwrap();

@@ -3,7 +3,7 @@
 use quorate_client::Transaction;
 use quorate_notary::Outcome::{Passed, Unknown, Unsupported, Untrusted};
 use quorate_notary::rule::Slot;
-use quorate_notary::{Error, Requirements, SourceError, Verdict};
+use quorate_notary::{Error, NotarizeOptions, Requirements, SourceError, Verdict};
 use serde_json::json;
 
 use crate::support::Fixture;
@@ -55,11 +55,20 @@ async fn the_worst_component_decides() {
 
     fixture.commit(Transaction::new().put(format!("sbom/{}/1", fixture.key("bom").await), "\"}]}")).await;
     let changed = check("app", requirements(true, "unknown")).await;
-    assert!(matches!(changed, Err(Error::SbomChanged(_))), "{changed:?}");
-    fixture.notarize_with("app sbom://bom", fixture.attaching("bom")).await.unwrap();
+    assert_eq!(changed.unwrap(), Untrusted);
+    let lift = NotarizeOptions { retrust: true, ..fixture.attaching("bom") };
+    fixture.notarize_with("app sbom://bom", lift).await.unwrap();
     assert_eq!(outcome("unknown").await, Untrusted);
 
     assert_eq!(check("bom", requirements(false, "unknown")).await.unwrap(), Unknown);
+    assert_eq!(check("app", requirements(false, "")).await.unwrap(), Untrusted);
+    fixture
+        .notarize_with(
+            "pkg:deb/debian/lib@1",
+            NotarizeOptions { retrust: true, ..NotarizeOptions::default() },
+        )
+        .await
+        .unwrap();
     fixture.unsupport("app").await.unwrap();
     assert_eq!(check("app bom", requirements(false, "")).await.unwrap(), Unknown);
     fixture.untrust("lib").await;

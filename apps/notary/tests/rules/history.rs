@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_client::Transaction;
-use quorate_notary::{Filter, NotarizeOptions, Notary, Requirements, Status, Verdict};
+use quorate_notary::{Claim, Filter, NotarizeOptions, Notary, Requirements, Status, Verdict};
 use serde_json::json;
 
 use crate::support::Fixture;
@@ -39,22 +39,29 @@ async fn a_listing_includes_its_start_and_excludes_its_end() {
 }
 
 #[tokio::test]
-async fn only_the_author_of_the_latest_record_counts() {
+async fn a_required_author_must_have_approved_whatever_signer_a_record_claims() {
     let fixture = Fixture::new().await;
     let artifacts = fixture.hash("pkg:npm/a@1").await;
-    let requirements = Requirements { author: Some("ci".to_owned()), ..Requirements::default() };
-    for (author, verdict) in [("ci", Verdict::Trusted), ("intern", Verdict::OtherAuthor)] {
+    let by_author = Requirements { author: Some("ci".to_owned()), ..Requirements::default() };
+    let by_signer = Requirements { signer: Some("ci".to_owned()), ..Requirements::default() };
+    let claim = Claim { signer: "ci".to_owned(), ..Claim::default() };
+    let options = NotarizeOptions { claim, ..NotarizeOptions::default() };
+    for (author, verdict) in
+        [("intern", Verdict::OtherAuthor), ("ci", Verdict::Trusted), ("qa", Verdict::Trusted)]
+    {
         let writer = Notary::new(fixture.cluster.ledger_as(author).await);
-        writer.notarize(&artifacts, &NotarizeOptions::default()).await.unwrap();
-        let result = fixture.notary.authenticate(&artifacts, &requirements).await.unwrap();
-        assert_eq!(result.findings[0].assessment.verdict, verdict);
+        writer.notarize(&artifacts, &options).await.unwrap();
+        for requirements in [&by_author, &by_signer] {
+            let result = fixture.notary.authenticate(&artifacts, requirements).await.unwrap();
+            assert_eq!(result.findings[0].assessment.verdict, verdict, "after {author}");
+        }
         let filter = Filter { author: Some(author.to_owned()), ..Filter::default() };
         assert_eq!(list(&fixture.notary, filter).await, "a");
     }
 }
 
 #[tokio::test]
-async fn a_migration_extends_old_untrusts_to_their_other_identities() {
+async fn old_untrusts_count_under_their_other_identities_before_and_after_a_migration() {
     let fixture = Fixture::new().await;
     // Records as earlier releases wrote them: without alias entries.
     let put = async |key: &str, name: &str, kind: &str, metadata| {
@@ -72,7 +79,7 @@ async fn a_migration_extends_old_untrusts_to_their_other_identities() {
     let others = format!("pkg:deb/debian/x@2-3?epoch=1 hash:{manifest}");
     let migrate = async |dry_run| fixture.notary.migrate(dry_run).await.unwrap().artifacts.len();
     assert_eq!(migrate(true).await, 3);
-    assert_eq!(fixture.verdicts(&others).await, [Verdict::Unknown; 2]);
+    assert_eq!(fixture.verdicts(&others).await, [Verdict::Untrusted; 2]);
     assert_eq!([migrate(false).await, migrate(false).await], [3, 0]);
     assert_eq!(fixture.verdicts(&others).await, [Verdict::Untrusted; 2]);
 }

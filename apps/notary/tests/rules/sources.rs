@@ -1,6 +1,7 @@
 //! A source package covers its binary packages, but a binary package does not cover its source or its siblings.
 
 use quorate_core::hash::sha256;
+use quorate_notary::NotarizeOptions;
 use quorate_notary::Verdict::{Trusted, Unknown, Untrusted};
 
 use crate::support::Fixture;
@@ -39,7 +40,7 @@ async fn an_untrusted_source_package_fails_its_binaries_until_it_is_lifted() {
     f.untrust(SOURCE).await;
     assert_eq!(f.verdicts(&names).await, [Untrusted; 4]);
     // The record of a source package confers no trust on its binaries.
-    f.notarize(SOURCE).await;
+    f.notarize_with(SOURCE, NotarizeOptions { retrust: true, ..NotarizeOptions::default() }).await.unwrap();
     assert_eq!(f.verdicts(&names).await, [Trusted, Unknown, Unknown, Unknown]);
 }
 

@@ -1,7 +1,7 @@
 //! What lifts an untrust, and how far an untrust reaches.
 
 use quorate_client::{ReadOptions, Revision, Transaction};
-use quorate_notary::{Claim, Error, NotarizeOptions, Notice, RetrustPolicy, Verdict};
+use quorate_notary::{Claim, Error, NotarizeOptions, Notice, Verdict};
 
 use crate::support::Fixture;
 
@@ -20,7 +20,8 @@ enum Step {
 
 /// What `docs/verdicts.md` says about one record.
 struct Model {
-    policy: RetrustPolicy,
+    /// The last status that was recorded. A deletion does not change it.
+    status: Verdict,
     verdict: Verdict,
     /// The revision of the current value, unless it was deleted or erased.
     current: Option<Revision>,
@@ -36,17 +37,14 @@ impl Model {
             _ => (fixture.notarize_with(PACKAGE, retrust(step == Step::Retrust)).await, Verdict::Trusted),
         };
         let is_accidental =
-            self.verdict == Verdict::Untrusted && matches!(step, Step::Notarize | Step::Unsupport);
-        if is_accidental && self.policy == RetrustPolicy::Explicit {
+            step != Step::Retrust && self.status.is_withdrawn() && verdict.outcome() < self.status.outcome();
+        if is_accidental {
             assert!(matches!(result, Err(Error::RetrustRequired { .. })), "{step:?}: {result:?}");
             return;
         }
         let recorded = result.unwrap();
-        match recorded.artifacts.notices() {
-            [Notice::UntrustLifted { .. }] if is_accidental => {}
-            [] if !is_accidental => {}
-            notices => panic!("{step:?} when {:?}: {notices:?}", self.verdict),
-        }
+        assert_eq!(recorded.artifacts.notices(), [], "{step:?} when {:?}", self.verdict);
+        self.status = verdict;
         self.verdict = verdict;
         self.was_withdrawn |= verdict.is_withdrawn();
         self.current = recorded.position(&recorded.artifacts.all()[0]).map(|(_, revision)| revision);
@@ -57,7 +55,7 @@ impl Model {
         let key = fixture.key(PACKAGE).await;
         if step == Step::Erase {
             fixture.commit(Transaction::new().erase(key, revision)).await;
-            self.verdict = Verdict::Untrusted;
+            (self.verdict, self.status) = (Verdict::Untrusted, Verdict::Untrusted);
         } else {
             fixture.commit(Transaction::new().delete(key)).await;
             if self.verdict != Verdict::Untrusted {
@@ -72,15 +70,20 @@ fn retrust(retrust: bool) -> NotarizeOptions {
 }
 
 /// Applies every step to a record in every state.
-async fn compare_with_model(policy: RetrustPolicy) {
+#[tokio::test]
+async fn only_a_retrust_weakens_a_withdrawal() {
     use Step::{Delete, Erase, Notarize, Retrust, Unsupport, Untrust};
     let prefixes: [&[Step]; 6] =
         [&[], &[Retrust], &[Untrust], &[Unsupport], &[Untrust, Delete], &[Retrust, Erase]];
     for prefix in prefixes {
         for last in [Notarize, Retrust, Untrust, Unsupport, Delete, Erase] {
             let fixture = Fixture::new().await;
-            fixture.notary.set_retrust_policy(policy).await.unwrap();
-            let mut model = Model { policy, verdict: Verdict::Unknown, current: None, was_withdrawn: false };
+            let mut model = Model {
+                status: Verdict::Unknown,
+                verdict: Verdict::Unknown,
+                current: None,
+                was_withdrawn: false,
+            };
             for &step in prefix.iter().chain([&last]) {
                 match step {
                     Delete | Erase => model.remove(&fixture, step).await,
@@ -97,22 +100,11 @@ async fn compare_with_model(policy: RetrustPolicy) {
 }
 
 #[tokio::test]
-async fn by_default_an_untrust_is_lifted_with_a_warning() {
-    compare_with_model(RetrustPolicy::Warn).await;
-}
-
-#[tokio::test]
-async fn a_ledger_can_require_an_explicit_decision() {
-    compare_with_model(RetrustPolicy::Explicit).await;
-}
-
-#[tokio::test]
 async fn a_refused_notarization_writes_nothing() {
     let fixture = Fixture::new().await;
     fixture.write("a", "a");
     fixture.write("b", "b");
     fixture.write("sbom", "pkg:npm/right@1.0.0\n");
-    fixture.notary.set_retrust_policy(RetrustPolicy::Explicit).await.unwrap();
     fixture.untrust(&format!("a {PACKAGE}")).await;
     fixture.commit(Transaction::new().delete(fixture.key("a").await)).await;
     let size = async || fixture.ledger.get("any", ReadOptions::new()).await.unwrap().size;
@@ -164,8 +156,12 @@ async fn concurrent_writers_lose_no_alias_and_overwrite_no_untrust_silently() {
             fixture.notary.untrust(&artifacts, &claim),
             fixture.notary.notarize(&artifacts, &options)
         );
-        let (untrusted, notarized) = (untrusted.unwrap(), notarized.unwrap());
-        let is_later = notarized.position(&artifacts.all()[0]) > untrusted.position(&artifacts.all()[0]);
-        assert_eq!(matches!(notarized.artifacts.notices(), [Notice::UntrustLifted { .. }]), is_later);
+        untrusted.unwrap();
+        let refused = match notarized {
+            Err(Error::Incomplete { source, .. }) => Some(*source),
+            result => result.err(),
+        };
+        assert!(matches!(refused, None | Some(Error::RetrustRequired { .. })), "{refused:?}");
+        assert_eq!(fixture.verdicts(&format!("pkg:npm/raced@{version}.0.0")).await, [Verdict::Untrusted]);
     }
 }

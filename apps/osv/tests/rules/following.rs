@@ -4,7 +4,7 @@ use quorate_core::access::Role;
 use quorate_notary::AdvisoryChange::{
     Added, LiftDenied, Modified, NeedsRetrust, Older, Withdrawn, WithdrawnByHand,
 };
-use quorate_notary::{Notary, RetrustPolicy};
+use quorate_notary::Notary;
 use serde_json::json;
 
 use crate::support::{Fixture, changes, entry, npm, record, with, withdrawn};
@@ -134,7 +134,7 @@ async fn a_builder_only_adds() {
     assert_eq!(it.blocked("npm/a", VERSIONS).await, "2.0.0 3.0.0");
 
     it.notary = Notary::new(it.cluster.ledger_as("security").await);
-    it.notary.set_retrust_policy(RetrustPolicy::Explicit).await.unwrap();
+    it.options.retrust = false;
     assert_eq!(changes(&it.import(&feed).await), [NeedsRetrust]);
     it.options.retrust = true;
     assert_eq!(changes(&it.import(&feed).await), [Withdrawn]);

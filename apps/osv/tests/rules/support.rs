@@ -20,7 +20,12 @@ impl Fixture {
     pub(crate) async fn new() -> Self {
         let cluster = MemoryCluster::new();
         let notary = Notary::new(cluster.ledger().await);
-        Self { cluster, notary, options: ImportOptions::default(), directory: tempfile::tempdir().unwrap() }
+        Self {
+            cluster,
+            notary,
+            options: ImportOptions { retrust: true, ..ImportOptions::default() },
+            directory: tempfile::tempdir().unwrap(),
+        }
     }
 
     pub(crate) fn write(&self, name: &str, contents: impl AsRef<[u8]>) -> PathBuf {

@@ -3,6 +3,8 @@
 //! Parts of an identity are chosen by anyone who can push a branch or name a file. An identity therefore matches only if it does so part
 //! by part, and [`matches_identity`] accepts nothing that [`matches_wildcard`] would refuse.
 
+use quorate_verdict::matches_wildcard;
+
 /// Separates the location of a CI workflow from its git ref.
 const REF: &str = "@refs/";
 
@@ -14,15 +16,6 @@ pub(crate) enum NameKind {
     Uri,
     /// Fulcio's `USER!DOMAIN`.
     Username,
-}
-
-/// Whether a pattern matches the whole text. In the pattern, `*` matches any text and no other character is special.
-pub fn matches_wildcard(pattern: &str, text: &str) -> bool {
-    let mut escaped = pattern.split('*').map(glob::Pattern::escape).collect::<Vec<_>>().join("*");
-    while escaped.contains("**") {
-        escaped = escaped.replace("**", "*");
-    }
-    glob::Pattern::new(&escaped).is_ok_and(|pattern| pattern.matches(text))
 }
 
 /// Whether a pattern matches an identity, and was written for its kind.

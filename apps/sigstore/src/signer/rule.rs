@@ -10,11 +10,12 @@ use std::time::Duration;
 use quorate_client::Micros;
 use quorate_core::hash::sha256;
 use quorate_signature::PublicKey;
+use quorate_verdict::matches_wildcard;
 use serde::{Deserialize, Serialize};
 
 use super::certificate::read_authorities;
 use super::credential::{Credential, SignerId};
-use super::pattern::{matches_identity, matches_location, matches_wildcard};
+use super::pattern::{matches_identity, matches_location};
 use crate::error::Error;
 use crate::format::json::Base64;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_client::Micros;
 use quorate_core::hash::sha256;
-use quorate_gate::{Gate, GatePolicy, Rule};
+use quorate_gate::{Gate, Rule};
 use quorate_notary::{Artifact, Artifacts, Claim, NotarizeOptions, Notary};
 use quorate_sigstore::SignerId;
 
@@ -19,11 +19,12 @@ fn app() -> Artifacts {
 }
 
 fn gate(consumer: &Consumer, policy: &str) -> Gate {
-    Gate::new(&consumer.cluster.client(), GatePolicy::parse(policy).unwrap(), "default", None)
+    Gate::new(&consumer.cluster.client(), quorate_gate::parse_policy(policy).unwrap(), "default", None)
 }
 
 async fn notarize(consumer: &Consumer) {
-    Notary::new(consumer.cluster.ledger().await).notarize(&app(), &NotarizeOptions::default()).await.unwrap();
+    let options = NotarizeOptions { retrust: true, ..NotarizeOptions::default() };
+    Notary::new(consumer.cluster.ledger().await).notarize(&app(), &options).await.unwrap();
 }
 
 async fn broken_rules(gate: &Gate) -> Vec<Rule> {

@@ -81,7 +81,6 @@ struct LedgerDocument {
     withdrawn: Vec<Withdrawal>,
     unapproved: Vec<String>,
     ended_exceptions: usize,
-    requires_retrust: bool,
     signers: Vec<String>,
     lost_documents: usize,
 }
@@ -241,7 +240,6 @@ impl From<LedgerChanges> for LedgerDocument {
                 .collect(),
             unapproved: changes.artifacts.unapproved.iter().map(ToString::to_string).collect(),
             ended_exceptions: changes.artifacts.ended_exceptions,
-            requires_retrust: changes.artifacts.requires_retrust,
             signers: changes.signers,
             lost_documents: changes.artifacts.lost_documents,
         }
@@ -268,9 +266,6 @@ impl LedgerDocument {
                 "  end {} that had been ended or changed",
                 text::count(self.ended_exceptions, "exception")
             ));
-        }
-        if self.requires_retrust {
-            lines.push("  require --retrust".to_owned());
         }
         if self.lost_documents > 0 {
             lines.push(format!(

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use quorate_client::{Hash, Ledger, LogIndex, ReadOptions};
-use quorate_notary::rule::{Contents, Document, Profile};
+use quorate_notary::rule::Profile;
 use quorate_notary::{Assessment, Record, Review};
 use serde::Serialize;
 
@@ -36,27 +36,21 @@ pub(super) fn withdrawals(review: &Review) -> impl Iterator<Item = &Assessment> 
     [&review.own].into_iter().chain(&review.withdrawal).filter(|it| it.verdict.is_withdrawn())
 }
 
-/// What a document lists, if it is an SBOM.
-pub(super) fn components(document: &Document) -> &[Review] {
-    match &document.contents {
-        Contents::Sbom(sbom) => &sbom.reviews,
-        Contents::Other(_) | Contents::Unparsable(_) | Contents::Lost(_) => &[],
-    }
-}
-
 impl Authors {
     pub(super) async fn read(ledger: &Ledger, profiles: &[Profile]) -> Result<Self, CliError> {
         let mut indexes = BTreeSet::new();
         let mut without_reason = BTreeSet::new();
-        for Profile { review, documents, .. } in profiles {
+        for profile in profiles {
+            let review = &profile.review;
             indexes.extend(review.background.records.iter().map(|record| record.index));
-            indexes.extend(documents.iter().map(|document| document.index));
-            let reviews = [review].into_iter().chain(documents.iter().flat_map(components));
-            for covered in reviews.clone().flat_map(|review| &review.advisories) {
+            indexes.extend(profile.all_documents().map(|document| document.index));
+            let reviews: Vec<_> =
+                [review].into_iter().chain(profile.components().map(|(_, review)| review)).collect();
+            for covered in reviews.iter().flat_map(|review| &review.advisories) {
                 indexes
                     .extend([covered.index].into_iter().chain(covered.exception.as_ref().map(|it| it.index)));
             }
-            for withdrawal in reviews.flat_map(withdrawals) {
+            for withdrawal in reviews.into_iter().flat_map(withdrawals) {
                 let Some(index) = withdrawal.decided_at else { continue };
                 indexes.insert(index);
                 if withdrawal.stated_reason.is_none() && withdrawal.advisory.is_none() {

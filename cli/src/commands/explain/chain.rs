@@ -6,7 +6,7 @@ use quorate_notary::rule::{self, Exception, Profile, RangeMatch};
 use quorate_notary::{Assessment, Outcome, Verdict};
 use serde::Serialize;
 
-use super::authors::{Authors, Authorship, components, withdrawals};
+use super::authors::{Authors, Authorship, withdrawals};
 use crate::output::json::Checkpoint;
 use crate::output::{profile, text, time};
 
@@ -40,6 +40,9 @@ pub(super) struct Explanation {
 pub(super) struct StoredDocument {
     #[serde(flatten)]
     pub(super) document: profile::Document,
+    /// The components that lead to it; empty if it is the artifact's own.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) path: Vec<String>,
     pub(super) stored: Option<Authorship>,
     pub(super) retract: String,
 }
@@ -111,17 +114,18 @@ impl Context<'_> {
         let review = &profile.review;
         let stored = |document: &rule::Document| StoredDocument {
             document: profile::Document::of(document),
+            path: document.path.iter().map(|step| step.component.clone()).collect(),
             stored: self.authors.of(document.index),
             retract: self.retract_command(profile, document),
         };
         Explanation {
             name: review.artifact.name.clone(),
             sha256: review.artifact.key(),
-            status: review.decisive().verdict.word(),
+            status: decision.verdict().word(),
             allowed: decision.passes(self.enforcement),
             identities: profile.identities.iter().map(ToString::to_string).collect(),
             approvals: review.background.records.iter().filter_map(|it| self.authors.of(it.index)).collect(),
-            documents: profile.documents.iter().map(stored).collect(),
+            documents: profile.all_documents().map(stored).collect(),
             withdrawals: self.withdrawals(profile),
             advisories: self.advisories(profile),
             refusals: decision.refusals.clone(),
@@ -131,9 +135,9 @@ impl Context<'_> {
     /// Those of the artifact, and then those of its components, each once.
     fn withdrawals(&self, profile: &Profile) -> Vec<Withdrawal> {
         let mut all: Vec<_> = withdrawals(&profile.review).map(|it| self.withdrawal(it, None)).collect();
-        for document in &profile.documents {
+        for document in profile.all_documents() {
             let sbom = profile::Document::of(document).sha256;
-            for review in components(document) {
+            for review in document.components() {
                 for assessment in withdrawals(review) {
                     let new = self.withdrawal(assessment, Some(&review.artifact.name));
                     let known =
@@ -151,9 +155,9 @@ impl Context<'_> {
     /// Those that cover the artifact, and then those that cover its components, each once.
     fn advisories(&self, profile: &Profile) -> Vec<Advisory> {
         let mut all: Vec<_> = profile.review.advisories.iter().map(|it| self.advisory(it, None)).collect();
-        for document in &profile.documents {
+        for document in profile.all_documents() {
             let sbom = profile::Document::of(document).sha256;
-            for review in components(document) {
+            for review in document.components() {
                 for new in review.advisories.iter().map(|it| self.advisory(it, Some(&review.artifact.name))) {
                     let known = all.iter().position(|it| it.component == new.component && it.id == new.id);
                     let position = known.unwrap_or(all.len());
@@ -211,9 +215,9 @@ impl Context<'_> {
     fn retract_command(&self, profile: &Profile, document: &rule::Document) -> String {
         let sha256 = profile.review.artifact.sha256;
         let by_hash = self.by_hash.iter().filter(|it| it.review.artifact.sha256 == sha256);
-        let is_found = by_hash.flat_map(|it| &it.documents).any(|it| it.fact() == document.fact());
+        let is_found = by_hash.flat_map(Profile::all_documents).any(|it| it.fact() == document.fact());
         let mut command = document.retract_command(sha256);
-        if !is_found {
+        if !is_found && document.path.is_empty() {
             command = command.replacen(&format!("hash:{sha256}"), &text::shell_word(self.argument), 1);
         }
         self.in_ledger(command)
@@ -263,7 +267,7 @@ mod tests {
             allowed: false,
             identities: vec!["hash:00".into()],
             approvals: vec![authorship],
-            documents: vec![StoredDocument { document, stored: None, retract: "r".into() }],
+            documents: vec![StoredDocument { document, path: Vec::new(), stored: None, retract: "r".into() }],
             withdrawals: vec![withdrawal],
             advisories: Vec::new(),
             refusals: Vec::new(),

@@ -4,7 +4,6 @@
 //! or a command.
 
 use quorate_gate::{Refusal, Rule};
-use quorate_notary::Verdict;
 
 use super::authors::Authorship;
 use super::chain::{Advisory, Document, Explanation, StoredDocument, Withdrawal};
@@ -36,13 +35,7 @@ impl Page {
         let policy = document.gate.as_deref().unwrap_or("the default gate policy");
         page.field("artifact", &explanation.name);
         page.field("decision", &format!("{decision} {policy}, in the ledger {}", document.ledger));
-        let has_findings = !explanation.withdrawals.is_empty()
-            || explanation.documents.iter().any(|stored| stored.document.problem.is_some());
-        if has_findings && explanation.status == Verdict::Trusted.word() {
-            page.field("status", "recorded as trusted, but see below");
-        } else {
-            page.field("status", explanation.status);
-        }
+        page.field("status", explanation.status);
         page.list("identities", explanation.identities.iter().cloned());
         let approvals = &explanation.approvals;
         page.list("notarized", approvals.iter().take(SHOWN_APPROVALS).map(describe));
@@ -64,13 +57,14 @@ impl Page {
         page
     }
 
-    fn document(&mut self, StoredDocument { document, stored, .. }: &StoredDocument) {
+    fn document(&mut self, StoredDocument { document, path, stored, .. }: &StoredDocument) {
         self.0.push('\n');
         match (&document.sha256, &document.predicate_type) {
             (Some(sha256), None) => self.field("SBOM", &format!("{sha256} ({})", document.origin)),
             (Some(sha256), Some(_)) => self.field("attestation", sha256),
             (None, _) => self.field("erased value", &document.key),
         }
+        self.list("  of", (!path.is_empty()).then(|| format!("the component {}", path.join(" > "))));
         self.list("  stored", stored.iter().map(describe));
         self.field("  contents", &document.contents());
     }
@@ -126,6 +120,7 @@ impl Page {
     /// Lists only the commands that bear on a refusal. The policy may allow some of what the page shows.
     fn remedies(&mut self, Explanation { documents, withdrawals, advisories, refusals, .. }: &Explanation) {
         let checks_documents = refusals.iter().any(|it| it.rule == Rule::Components);
+        let checks_results = refusals.iter().any(|it| it.rule == Rule::Attestations);
         let is_refused = |component: &Option<String>, outcome| {
             (component.is_none() || checks_documents) && refusals.iter().any(|it| it.outcome == outcome)
         };
@@ -143,7 +138,9 @@ impl Page {
                 If it is wrong, lift it for all artifacts:";
             remedies.push((condition.to_owned(), &advisory.lift));
         }
-        for StoredDocument { document, retract, .. } in documents.iter().filter(|_| checks_documents) {
+        for StoredDocument { document, retract, .. } in
+            documents.iter().filter(|_| checks_documents || checks_results)
+        {
             let is_listed = |sha256| refused.iter().any(|it| it.listed_in.contains(sha256));
             let condition = match &document.sha256 {
                 None => "If the erased value named nothing that must still count, accept its loss:",
@@ -151,6 +148,9 @@ impl Page {
                     "If this document cannot be stored again, retract it:"
                 }
                 Some(sha256) if is_listed(sha256) => "If this SBOM is wrong, retract it:",
+                Some(sha256) if refusals.iter().any(|it| it.reason.contains(sha256)) => {
+                    "If this report is wrong, retract it:"
+                }
                 Some(_) => continue,
             };
             remedies.push((condition.to_owned(), retract));

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use quorate_client::files::read_text;
-use quorate_notary::Artifact;
 use quorate_sigstore::{Log, LoggedEntry, Search};
 use serde::Serialize;
 use serde_json::json;
@@ -56,7 +55,8 @@ pub(super) async fn run(log: &Log, args: &Args, output: Output) -> Result<Exit, 
         {
             Some(search) => log.search(&search, times).await?,
             None => {
-                log.search_artifact(&tokio::task::block_in_place(|| Artifact::identify(name))?, times).await?
+                log.search_artifact(&tokio::task::block_in_place(|| quorate_notary::identify(name))?, times)
+                    .await?
             }
         },
     };

@@ -1,4 +1,4 @@
-"""The check of ``quorate authenticate``. The crate ``quorate-notary`` hashes the artifacts and decides."""
+"""The check of ``quorate authenticate``. The crate ``quorate-verdict`` decides."""
 
 import os
 from collections.abc import Collection, Iterable
@@ -30,6 +30,18 @@ class Concern:
 
 
 @dataclass(frozen=True)
+class Refusal:
+    """One reason to refuse an artifact. Its texts quote the ledger, so escape them before displaying them."""
+
+    rule: str
+    """``untrusted``, ``unreadable``, or a key of the policy."""
+    reason: str
+    next: str
+    """What to do about it."""
+    verdict: Literal["untrusted", "unsupported", "unknown"]
+
+
+@dataclass(frozen=True)
 class Finding:
     """The result for one artifact."""
 
@@ -41,9 +53,11 @@ class Finding:
     reason: str
     """An explanation; may be empty. It quotes the ledger, so escape it before displaying it."""
     concerns: tuple[Concern, ...] = ()
-    """By default a gate refuses the artifact for these. They fail `authenticate` only with ``components=True``."""
+    """Its untrusted components and unreadable documents, for which it is refused."""
     advisory: Optional[str] = None
     """The id of the advisory, if one of its version ranges decided the status."""
+    refusals: tuple[Refusal, ...] = ()
+    """Every reason to refuse it, with the next step. The most severe comes first."""
 
 
 @dataclass(frozen=True)
@@ -95,8 +109,16 @@ def authentication(answer: "AuthenticationAnswer") -> Authentication:
     """Convert the result of that call."""
     passed, rows = answer
     findings = (
-        Finding(name, sha256, status, reason, tuple(Concern(*concern) for concern in concerns), advisory)
-        for name, sha256, status, reason, concerns, advisory in rows
+        Finding(
+            name,
+            sha256,
+            status,
+            reason,
+            tuple(Concern(*concern) for concern in concerns),
+            advisory,
+            tuple(Refusal(*refusal) for refusal in refusals),
+        )
+        for name, sha256, status, reason, concerns, advisory, refusals in rows
     )
     return Authentication(passed, tuple(findings))
 

@@ -63,6 +63,7 @@ class Connection:
             act_as=act_as,
         )
         self._native = _native.Client(settings)
+        self._saved_ledger = settings["ledger"]
         if warning := self._native.warning():
             _warnings.report(warning)
 
@@ -115,8 +116,8 @@ class Client(Connection):
             flush.wait()
 
     def ledger(self, name: Optional[str] = None) -> "Ledger":
-        """Return a ledger, by default ``QUORATE_LEDGER`` or ``default``. The first call on it checks the name."""
-        name = _native.default_ledger() if name is None else name
+        """Return a ledger, by default ``QUORATE_LEDGER``, the context's or ``default``. A call checks the name."""
+        name = _native.default_ledger(self._saved_ledger) if name is None else name
         return Ledger(self._native.ledger(name), name)
 
     def create_ledger(self, name: str) -> "Ledger":

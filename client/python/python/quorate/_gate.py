@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal, Optional, Union
 
 from quorate import _native
-from quorate._authenticate import artifact_names
+from quorate._authenticate import Refusal, artifact_names
 from quorate._client import Ledger
 from quorate._settings import PathLike
 
@@ -18,18 +18,6 @@ class GatePolicy:
 
     def __init__(self, text: str) -> None:
         self._native = _native.GatePolicy.parse(text)
-
-
-@dataclass(frozen=True)
-class Refusal:
-    """One reason to refuse an artifact. Its texts quote the ledger, so escape them before displaying them."""
-
-    rule: str
-    """``untrusted``, ``unreadable``, or a key of the policy."""
-    reason: str
-    next: str
-    """What to do about it."""
-    verdict: Literal["untrusted", "unsupported", "unknown"]
 
 
 @dataclass(frozen=True)

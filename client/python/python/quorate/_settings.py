@@ -90,6 +90,7 @@ def resolve(
         "known_only": known_only,
         "max_age": max_age,
         "act_as": act_as,
+        "ledger": saved["ledger"],
     }
 
 

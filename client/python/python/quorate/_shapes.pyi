@@ -15,9 +15,9 @@ OperationAnswer = tuple[Literal["put", "delete", "erase"], bytes, int, bytes | N
 TransactionAnswer = tuple[int, int, str | None, list[OperationAnswer]]
 
 _Concern = tuple[str | None, str | None, str, str, str | None]
-AuthenticationAnswer = tuple[bool, list[tuple[str, str | None, str, str, list[_Concern], str | None]]]
-WithdrawalAnswer = tuple[list[str], list[str], list[str]]
 _Refusal = tuple[str, str, str, Literal["untrusted", "unsupported", "unknown"]]
+AuthenticationAnswer = tuple[bool, list[tuple[str, str | None, str, str, list[_Concern], str | None, list[_Refusal]]]]
+WithdrawalAnswer = tuple[list[str], list[str], list[str]]
 GateAnswer = tuple[Literal["enforce", "report"], list[tuple[str, str | None, bool, list[_Refusal]]]]
 
 class Files(TypedDict):
@@ -41,6 +41,7 @@ class Settings(TypedDict):
     known_only: bool
     max_age: float | None
     act_as: str | None
+    ledger: str | None
 
 class Saved(TypedDict):
     endpoints: list[str]
@@ -51,3 +52,4 @@ class Saved(TypedDict):
     api_key_file: Path | None
     trust_dir: Path | None
     plaintext: bool
+    ledger: str | None

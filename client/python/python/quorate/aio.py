@@ -60,7 +60,7 @@ class Client(Connection):
 
     def ledger(self, name: Optional[str] = None) -> "Ledger":
         """As `quorate.Client.ledger`."""
-        name = _native.default_ledger() if name is None else name
+        name = _native.default_ledger(self._saved_ledger) if name is None else name
         return Ledger(self._native.ledger(name), name)
 
     async def create_ledger(self, name: str) -> "Ledger":

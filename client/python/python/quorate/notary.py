@@ -38,7 +38,7 @@ from pathlib import Path
 from typing import IO, Any, Callable, Optional, Union
 
 from quorate import _git, _native
-from quorate._authenticate import Authentication, Concern, Finding, authenticate
+from quorate._authenticate import Authentication, Concern, Finding, Refusal, authenticate
 from quorate._client import Client, Ledger
 from quorate._errors import (
     FrozenError,
@@ -50,7 +50,7 @@ from quorate._errors import (
     ServerError,
     UnavailableError,
 )
-from quorate._gate import Decision, GatePolicy, GateResult, Refusal, check_gate
+from quorate._gate import Decision, GatePolicy, GateResult, check_gate
 from quorate._settings import PathLike, variable
 from quorate._transaction import Transaction
 from quorate._values import Entry, Text, to_bytes

@@ -1,0 +1,156 @@
+//! Parses package URLs and derives the keys of their records.
+//!
+//! Contract: the digest is the SHA-256 of `quorate package v1\n` and the URL in one spelling, `pkg:type/name@version#subpath`.
+//! Qualifiers are dropped: each tool writes others, and a version that is untrusted must be found whichever wrote the SBOM.
+
+use std::fmt;
+
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use quorate_core::hash::{Hash, sha256};
+
+/// A normalized package URL.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Package {
+    /// Type, namespace and name, with slashes between them.
+    pub(super) path: String,
+    pub(crate) version: String,
+    pub(super) subpath: String,
+    /// The `epoch` qualifier. It is not part of the spelling or the key; only [`Package::matches`] and comparisons use it.
+    pub(super) epoch: Option<u64>,
+}
+
+impl Package {
+    /// Returns `None` if `url` is not a package URL with a type and a name.
+    pub fn parse(url: &str) -> Option<Self> {
+        let decode = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
+        let (_, rest) =
+            url.trim().split_once(':').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("pkg"))?;
+        let rest = rest.trim_start_matches('/');
+        let (rest, subpath) = rest.split_once('#').unwrap_or((rest, ""));
+        let rest = rest.split_once('?').map_or(rest, |(rest, _)| rest);
+        // After a slash, an @ begins a scope of npm.
+        let (path, version) =
+            rest.rsplit_once('@').filter(|(path, _)| !path.ends_with('/')).unwrap_or((rest, ""));
+        let (kind, name) = path.split_once('/').filter(|(_, name)| !name.is_empty())?;
+        let (kind, name) = (kind.to_ascii_lowercase(), decode(name));
+        let name = match kind.as_str() {
+            "pypi" => name.to_lowercase().replace(['_', '.'], "-"),
+            "alpm" | "apk" | "bitbucket" | "composer" | "deb" | "github" | "golang" | "hex" | "nuget" => {
+                name.to_lowercase()
+            }
+            _ => name,
+        };
+        let has_epochs = matches!(kind.as_str(), "alpm" | "deb" | "rpm");
+        let epoch =
+            has_epochs.then(|| Self::qualifiers(url).find(|(key, _)| key.eq_ignore_ascii_case("epoch")));
+        let epoch = epoch.flatten().and_then(|(_, epoch)| epoch.parse().ok());
+        Some(Self {
+            path: format!("{kind}/{name}"),
+            version: decode(version),
+            subpath: decode(subpath),
+            epoch,
+        })
+    }
+
+    /// The keys and the encoded values of the qualifiers of `url`.
+    pub(crate) fn qualifiers(url: &str) -> impl Iterator<Item = (&str, &str)> {
+        let list =
+            url.split_once('?').filter(|(before, _)| !before.contains('#')).map_or("", |(_, list)| list);
+        let list = list.split_once('#').map_or(list, |(list, _)| list);
+        list.trim_end().split_terminator('&').filter_map(|pair| pair.split_once('='))
+    }
+
+    /// A package of no known ecosystem.
+    pub fn generic(name: &str, version: &str) -> Self {
+        Self {
+            path: format!("generic/{name}"),
+            version: version.to_owned(),
+            subpath: String::new(),
+            epoch: None,
+        }
+    }
+
+    /// A package of the type `kind`, and of any distribution unless `name` has a namespace. Returns `None` if the name or the version is empty.
+    pub fn of_distribution(kind: &str, name: &str, version: &str) -> Option<Self> {
+        let [name, encoded] = [name, version].map(|part| utf8_percent_encode(part, NON_ALPHANUMERIC));
+        Self::parse(&format!("pkg:{kind}/{name}@{encoded}")).filter(|it| !it.version.is_empty())
+    }
+
+    /// The name, without the type and the namespace.
+    pub fn name(&self) -> &str {
+        self.path.trim_end_matches('/').rsplit(['/', ':']).next().unwrap_or_default()
+    }
+
+    /// The version; empty if the URL has none.
+    pub fn version(&self) -> &str {
+        &self.version
+    }
+
+    /// Whether this is `other` with the qualifier `epoch`, which `other` lacks.
+    pub(crate) fn adds_epoch_to(&self, other: &Self) -> bool {
+        self.epoch.is_some() && *other == Self { epoch: None, ..self.clone() }
+    }
+
+    /// The spelling with the `epoch` qualifier, which `Display` omits although comparisons use it.
+    pub fn url_with_epoch(&self) -> String {
+        let mut url = self.to_string();
+        if let Some(epoch) = self.epoch {
+            url.insert_str(url.find('#').unwrap_or(url.len()), &format!("?epoch={epoch}"));
+        }
+        url
+    }
+
+    /// The key of the package's record.
+    pub fn key(&self) -> Hash {
+        sha256(&[b"quorate package v1\n", self.to_string().as_bytes()])
+    }
+}
+
+/// The spelling that is hashed. [`Package::parse`] reads it back.
+impl fmt::Display for Package {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (mark, part) in [("pkg:", &self.path), ("@", &self.version), ("#", &self.subpath)] {
+            if !part.is_empty() {
+                // Only what would be read as something else is escaped.
+                f.write_str(mark)?;
+                if part.bytes().any(|byte| matches!(byte, b'%' | b'?' | b'#' | b'@')) {
+                    f.write_str(
+                        &part.replace('%', "%25").replace('?', "%3F").replace('#', "%23").replace('@', "%40"),
+                    )?;
+                } else {
+                    f.write_str(part)?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::artifact::{Artifact, Kind};
+
+    fn artifact(url: &str) -> Artifact {
+        Artifact::from_package(Package::parse(url).unwrap(), Kind::Package)
+    }
+
+    #[test]
+    fn a_package_has_one_spelling_and_that_can_be_typed() {
+        for (written, spelling) in [
+            ("pkg:deb/debian/xz@1%3A5.6%2Bb1?arch=amd64&upstream=x@1", "pkg:deb/debian/xz@1:5.6+b1"),
+            ("pkg://PyPI/Zope.Interface_x@1.0RC", "pkg:pypi/zope-interface-x@1.0RC"),
+            ("pkg:npm/@babel/core@7.0.0", "pkg:npm/%40babel/core@7.0.0"),
+            ("pkg:npm/@babel/core", "pkg:npm/%40babel/core"),
+            ("pkg:golang/a.org/b@v1?type=module#c/d", "pkg:golang/a.org/b@v1#c/d"),
+            ("PKG:npm/a@1", "pkg:npm/a@1"),
+            ("pkg:generic/C%23%2541@1", "pkg:generic/C%23%2541@1"),
+        ] {
+            assert_eq!(artifact(written).name, spelling);
+            assert_eq!(artifact(written), artifact(spelling));
+        }
+        for wrong in ["pkg:", "pkg:npm", "pkg:npm/", "npm/a@1"] {
+            assert_eq!(Package::parse(wrong), None, "{wrong}");
+        }
+    }
+}

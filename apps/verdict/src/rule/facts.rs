@@ -1,0 +1,293 @@
+//! Collects verified reads until they determine a verdict. It asks for what it lacks, and never concludes from less.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_core::hash::Hash;
+use quorate_core::mark::Authority;
+use quorate_core::position::LogIndex;
+use quorate_keys::registry::{ATTESTATION, INDEXED, MIGRATED_AND_SEALED, RETRACTIONS};
+
+use super::advisory::{Exception, StatedRange};
+use super::aliases::Aliases;
+use super::history::{Content, Write};
+use super::index::Index;
+use super::judge::{Judgement, Search};
+use super::parsed_file::{FileContent, ParsedFile};
+use super::ranges::Ranges;
+use super::retraction::Retractions;
+use super::review::Review;
+use super::slot::Slot;
+use super::view::View;
+use crate::artifact::{Artifact, Kind};
+use crate::stored_file::StoredFile;
+use crate::verdict::Verdict;
+
+/// What has been read of one ledger.
+#[derive(Debug, Default)]
+pub struct Facts {
+    pub(super) view: View,
+    pub(super) retractions: Option<Retractions>,
+    /// Histories cannot be interpreted until the retractions, and the authority of their puts, are known.
+    waiting: BTreeMap<String, Vec<Write>>,
+    /// The transactions that those histories wait for.
+    awaited: BTreeSet<LogIndex>,
+    /// The author of each transaction that was read, and the authority of its puts that have no mark.
+    pub(super) transactions: BTreeMap<LogIndex, (Option<String>, Authority)>,
+    index: Index,
+    ranges: Ranges,
+    /// The SHA-256 of each attestation that the index has ever listed, by subject.
+    pub(super) attestations: BTreeMap<String, Vec<Hash>>,
+    /// The histories of the keys of that index.
+    pub(super) references: BTreeMap<String, Vec<Write>>,
+    pub(super) files: BTreeMap<StoredFile, FileContent>,
+    /// The digests of files under other algorithms than SHA-256, in hex, or why they are not known.
+    pub(super) other_digests: BTreeMap<Hash, Result<Vec<String>, String>>,
+}
+
+/// The reads that a verdict still needs. A caller makes all of them, and then asks again.
+#[derive(Debug, Default)]
+#[must_use]
+#[non_exhaustive]
+pub struct Needs {
+    /// Keys whose history is needed: see [`Facts::add_history`].
+    pub keys: BTreeSet<String>,
+    /// Digests in hex whose attestations must be listed: see [`Facts::add_attestations`].
+    pub subjects: BTreeSet<String>,
+    /// Files that must be read: see [`Facts::add_file`].
+    pub files: BTreeSet<StoredFile>,
+    /// Transactions whose metadata must be read: see [`Facts::add_transaction`].
+    pub transactions: BTreeSet<LogIndex>,
+}
+
+impl Needs {
+    pub(super) fn is_empty(&self) -> bool {
+        self.keys.is_empty()
+            && self.subjects.is_empty()
+            && self.files.is_empty()
+            && self.transactions.is_empty()
+    }
+}
+
+impl Facts {
+    /// Adds all writes of a key, oldest first. The list is empty if the key was never written.
+    pub fn add_history(&mut self, key: &str, history: Vec<Write>) {
+        if key == RETRACTIONS.prefix() {
+            self.retractions = Some(Retractions::new(&history));
+            self.interpret_waiting();
+        } else {
+            self.interpret(key.to_owned(), history);
+        }
+    }
+
+    /// Adds what the verified metadata of a transaction says: see [`Authority::of_unmarked`].
+    pub fn add_transaction(&mut self, index: LogIndex, author: Option<String>, unmarked: Authority) {
+        self.transactions.insert(index, (author, unmarked));
+        if self.awaited.remove(&index) && self.awaited.is_empty() {
+            self.interpret_waiting();
+        }
+    }
+
+    fn interpret_waiting(&mut self) {
+        std::mem::take(&mut self.waiting).into_iter().for_each(|(key, history)| self.interpret(key, history));
+    }
+
+    fn interpret(&mut self, key: String, mut history: Vec<Write>) {
+        let slot = Slot::parse(&key);
+        let is_resolved = slot.is_none_or(|slot| self.resolve(slot, &key, &mut history));
+        let Some(retractions) = self.retractions.as_ref().filter(|_| is_resolved) else {
+            self.waiting.insert(key, history);
+            return;
+        };
+        match slot {
+            Some(slot) => {
+                self.view.insert_history(slot, &history, retractions);
+                self.index.complete(slot, &mut self.view);
+            }
+            None if Ranges::owns(&key) => self.ranges.insert(key, &history, retractions),
+            None if Index::owns(&key) => self.index.insert(key, &history, retractions),
+            None => drop(self.references.insert(key, history)),
+        }
+    }
+
+    /// Fills in the authority of the puts without a mark, where it can matter. Returns whether all of those are known.
+    fn resolve(&mut self, slot: Slot, key: &str, history: &mut [Write]) -> bool {
+        let is_record = matches!(slot, Slot::Record(_));
+        let is_damage = |write: &Write| match &write.content {
+            Content::Put { value, .. } => !is_record && Aliases::read(value).is_none(),
+            Content::Erased { .. } => true,
+            Content::Delete => false,
+        };
+        let is_damaged = history.len() > 1 && history.iter().any(is_damage);
+        let mut is_resolved = true;
+        for write in history {
+            let Content::Put { value, authority: authority @ None, .. } = &mut write.content else {
+                continue;
+            };
+            if is_damaged || (is_record && Verdict::of(key.as_bytes(), Some(value)) != Verdict::Untrusted) {
+                *authority = self.transactions.get(&write.index).map(|(_, unmarked)| *unmarked);
+                if authority.is_none() {
+                    self.awaited.insert(write.index);
+                    is_resolved = false;
+                }
+            }
+        }
+        is_resolved
+    }
+
+    /// Whether every withdrawal is known to have its alias entries, so that a check finds it under all of its identities.
+    pub fn is_indexed(&self) -> Result<bool, Needs> {
+        self.finish(self.needs(), self.index.is_complete())
+    }
+
+    /// The artifacts among these records that are untrusted or unsupported, with the identities that their records state.
+    pub fn withdrawn(&self, keys: &[Hash]) -> Result<Vec<Artifact>, Needs> {
+        let mut needs = self.needs();
+        let mut withdrawn = Vec::new();
+        for key in keys {
+            let Some(state) = self.view.records.get(key) else {
+                needs.keys.insert(key.to_string());
+                continue;
+            };
+            if state.status().is_withdrawn() && !state.is_free_form() {
+                let name = state.record().map_or_else(|| key.to_string(), |it| it.status_name().to_owned());
+                withdrawn
+                    .push(Artifact { aliases: state.links.clone(), ..Artifact::new(name, Kind::Hash, *key) });
+            }
+        }
+        self.finish(needs, withdrawn)
+    }
+
+    /// Stands in for the alias entries that a ledger may lack. The artifacts must be all that are [withdrawn](Self::withdrawn).
+    pub fn index_in_memory(&mut self, withdrawn: &[Artifact]) {
+        self.index.assume(withdrawn, &mut self.view);
+    }
+
+    /// The prefix of the keys that list the attestations of a subject.
+    pub fn attestation_prefix(subject: &str) -> String {
+        format!("{}{subject}/", ATTESTATION.prefix())
+    }
+
+    /// Adds all keys with the [prefix](Self::attestation_prefix) of a subject, including those that are deleted or have expired.
+    pub fn add_attestations<K: AsRef<[u8]>>(&mut self, subject: &str, keys: impl IntoIterator<Item = K>) {
+        let prefix = Self::attestation_prefix(subject);
+        let digest = |key: K| {
+            let hex = str::from_utf8(key.as_ref()).ok()?.strip_prefix(&prefix)?;
+            Hash::from_hex(hex).ok().filter(|digest| digest.to_string() == hex)
+        };
+        self.attestations.insert(subject.to_owned(), keys.into_iter().filter_map(digest).collect());
+    }
+
+    /// Adds a file.
+    pub fn add_file(&mut self, ParsedFile { file, content }: ParsedFile) {
+        self.files.insert(file, content);
+    }
+
+    /// Frees the memory of the files. They are asked for again if they are needed.
+    pub fn forget_files(&mut self) {
+        self.files.clear();
+    }
+
+    /// Adds the digests of a file under other algorithms, in hex, so that attestations about those count too. An error says
+    /// why they could not be computed.
+    pub fn add_other_digests(&mut self, sha256: Hash, digests: Result<Vec<String>, String>) {
+        self.other_digests.insert(sha256, digests);
+    }
+
+    /// The records and alias entries, from which a [`Plan`](super::Plan) starts.
+    pub fn into_view(self) -> View {
+        self.view
+    }
+
+    /// Applies the rule to the records of each artifact.
+    pub fn judge(&self, artifacts: &[Artifact]) -> Result<Vec<Judgement>, Needs> {
+        let mut needs = self.needs();
+        let judgements =
+            artifacts.iter().map(|artifact| self.search(artifact, &mut needs).judgement).collect();
+        self.finish(needs, judgements)
+    }
+
+    /// Like [`Facts::judge`], with explanations and approvals.
+    pub fn review(&self, artifacts: &[Artifact]) -> Result<Vec<Review>, Needs> {
+        let mut needs = self.needs();
+        let reviews = self.reviews(artifacts, &mut needs);
+        self.finish(needs, reviews)
+    }
+
+    /// The ranges under these [keys](super::AdvisoryRange::key), including those that are lifted.
+    pub fn ranges(&self, keys: &[String]) -> Result<Vec<StatedRange>, Needs> {
+        self.ranges_of(keys, None)
+    }
+
+    /// The ranges of an advisory, including those that are lifted. It misses those that were stated only by a principal that may not
+    /// write privileged keys; [`Facts::ranges`] finds them.
+    pub fn advisory(&self, id: &str) -> Result<Vec<StatedRange>, Needs> {
+        self.with_ranges(|ranges, needs| ranges.advisory(id, &[], needs).ranges)
+    }
+
+    /// The exceptions under these keys that are in force.
+    pub fn exceptions(&self, keys: &[String]) -> Result<Vec<Exception>, Needs> {
+        self.with_ranges(|ranges, needs| {
+            keys.iter().filter_map(|key| ranges.exception(key.clone(), needs)).cloned().collect()
+        })
+    }
+
+    /// Like [`Facts::ranges`], for all advisories or for one.
+    pub fn ranges_of(&self, keys: &[String], advisory: Option<&str>) -> Result<Vec<StatedRange>, Needs> {
+        self.with_ranges(|ranges, needs| {
+            keys.iter().flat_map(|key| ranges.stated(key.clone(), advisory, needs)).collect()
+        })
+    }
+
+    pub(super) fn with_ranges<T>(
+        &self,
+        conclude: impl FnOnce(&Ranges, &mut BTreeSet<String>) -> T,
+    ) -> Result<T, Needs> {
+        let mut needs = self.needs();
+        let result = conclude(&self.ranges, &mut needs.keys);
+        self.finish(needs, result)
+    }
+
+    /// What every conclusion needs.
+    pub(super) fn needs(&self) -> Needs {
+        let mut needs = Needs { transactions: self.awaited.clone(), ..Needs::default() };
+        if self.retractions.is_none() {
+            needs.keys.insert(RETRACTIONS.prefix().to_owned());
+        }
+        let markers = [INDEXED, MIGRATED_AND_SEALED].map(|family| family.prefix());
+        needs.keys.extend(markers.into_iter().filter(|key| !self.index.has_read(key)).map(str::to_owned));
+        needs
+    }
+
+    /// Returns the conclusion if it needed nothing more.
+    pub(super) fn finish<T>(&self, mut needs: Needs, conclusion: T) -> Result<T, Needs> {
+        if needs.is_empty() {
+            return Ok(conclusion);
+        }
+        needs.keys.retain(|key| !self.waiting.contains_key(key));
+        Err(needs)
+    }
+
+    pub(super) fn search(&self, artifact: &Artifact, needs: &mut Needs) -> Search<'_> {
+        // The digest of a component is only the claim of an SBOM, so it cannot select an exception.
+        let exempt: Vec<_> =
+            artifact.content_digests().filter(|_| artifact.kind != Kind::Component).collect();
+        self.search_with(artifact, &exempt, needs)
+    }
+
+    /// `exempt` has the digests whose exceptions apply.
+    pub(super) fn search_with(&self, artifact: &Artifact, exempt: &[Hash], needs: &mut Needs) -> Search<'_> {
+        let mut search = self.view.search(artifact);
+        needs.keys.extend(search.missing.iter().map(Slot::to_string));
+        search.add_cover(self.ranges.cover(&search.packages(), exempt, &mut needs.keys));
+        search
+    }
+
+    /// The result is incomplete if any key is needed.
+    fn reviews(&self, artifacts: &[Artifact], needs: &mut Needs) -> Vec<Review> {
+        let review = |artifact| {
+            let search = self.search(artifact, needs);
+            needs.keys.is_empty().then(|| self.view.review(artifact, &search))
+        };
+        artifacts.iter().filter_map(review).collect()
+    }
+}

@@ -1,0 +1,55 @@
+//! The rule behind every verdict: reasons to refuse an artifact accumulate, under all of its identities, until a decision removes
+//! them. `docs/verdicts.md` describes the model.
+//!
+//! This module performs no I/O, so the command line, gates, Python and the web page share it. The caller fills [`Facts`] with
+//! verified reads: [`Facts::examine`] returns either a [`Profile`] for each artifact or the [`Needs`] that remain. A [`Plan`]
+//! computes the writes that keep the rule true when a record changes.
+
+mod advisory;
+mod aliases;
+mod assessment;
+mod examination;
+mod facts;
+mod feed;
+mod history;
+mod index;
+mod judge;
+mod lost;
+mod lost_ranges;
+mod parsed_file;
+mod plan;
+mod profile;
+mod ranges;
+mod record_scan;
+mod record_state;
+mod repair;
+mod retraction;
+mod review;
+mod slot;
+#[cfg(test)]
+mod tests;
+mod view;
+
+pub use advisory::{AdvisoryRange, Exception, StatedRange};
+pub use advisory::{Decision, Lifts, StoredException};
+pub use assessment::Assessment;
+pub use examination::MAX_DEPTH;
+pub use facts::{Facts, Needs};
+pub use feed::{Advisory, AdvisoryChange};
+pub use feed::{Importer, Update};
+pub use history::{Content, Write};
+pub use judge::{Judgement, Withdrawal};
+pub use lost::LostArtifact;
+pub use lost::{LoggedOperation, LostFacts, LostLog};
+pub use lost_ranges::LostRanges;
+pub use parsed_file::{FileContent, ParsedFile};
+pub use plan::Plan;
+pub use profile::{Components, Concern, Contents, Document, Origin, Profile, Step};
+pub use ranges::RangeMatch;
+pub use record_scan::{RECORD_RANGES, RecordScan};
+pub use record_state::{TrustedRecord, attached_sboms};
+pub use repair::{Repair, Restore};
+pub use retraction::{Fact, Retraction, Retractions, StatedFact};
+pub use review::{Background, Review};
+pub use slot::Slot;
+pub use view::{Stored, View};

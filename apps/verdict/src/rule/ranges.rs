@@ -1,0 +1,228 @@
+//! Finds the version ranges that cover a package. One key lists all candidates, so a verified read proves that there is no other.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_core::hash::Hash;
+use quorate_core::position::LogIndex;
+use quorate_keys::registry::{ADVISORY, EXCEPTION, RANGE};
+
+use super::advisory::{AdvisoryRange, Decision, Exception, StatedRange};
+use super::history::{Content, Write};
+use super::retraction::{Fact, Retractions};
+use crate::package::{Coverage, Package, PackageRange};
+use crate::verdict::Verdict;
+
+/// An advisory that covers an artifact.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RangeMatch {
+    /// The range that covers it.
+    pub stated: AdvisoryRange,
+    /// The transaction that stated the range.
+    pub index: LogIndex,
+    /// The identity of the artifact that is covered, which may be its source package.
+    pub package: Package,
+    /// Whether it is covered only because its version cannot be compared with the range.
+    pub is_incomparable: bool,
+    /// If there is one, the advisory does not count against the artifact.
+    pub exception: Option<Exception>,
+}
+
+/// What the ranges of a ledger say about one artifact.
+#[derive(Debug, Default)]
+pub(super) struct Cover {
+    /// One for each advisory, ordered by id.
+    pub(super) matches: Vec<RangeMatch>,
+    /// The packages for which a value cannot be read, with the transaction that wrote it.
+    pub(super) unreadable: Vec<(Package, LogIndex)>,
+}
+
+/// The ranges, decisions and exceptions that have been read, by ledger key, without what is retracted.
+#[derive(Debug, Default)]
+pub(super) struct Ranges {
+    lists: BTreeMap<String, RangeList>,
+    decisions: BTreeMap<String, Vec<(Decision, LogIndex)>>,
+    exceptions: BTreeMap<String, Option<Exception>>,
+}
+
+/// What a ledger holds about one advisory.
+#[derive(Debug)]
+pub(crate) struct AdvisoryFacts {
+    pub(super) decisions: Vec<(Decision, LogIndex)>,
+    pub(super) ranges: Vec<StatedRange>,
+}
+
+#[derive(Debug, Default)]
+struct RangeList {
+    /// By [scope](Package::scope), oldest first.
+    ranges: BTreeMap<String, Vec<(AdvisoryRange, LogIndex)>>,
+    unreadable: Option<LogIndex>,
+}
+
+impl RangeList {
+    /// Every value counts, so a deletion or an overwrite removes nothing.
+    fn new(key: &str, writes: &[&Write], retractions: &Retractions) -> Self {
+        let mut list = Self::default();
+        for write in writes {
+            let unreadable_since = match &write.content {
+                Content::Delete => continue,
+                Content::Erased { at } => *at,
+                Content::Put { value, .. } => match AdvisoryRange::read_all(value) {
+                    Some(ranges) => {
+                        for stated in ranges {
+                            let scope = stated.range.package().scope();
+                            list.ranges.entry(scope).or_default().push((stated, write.index));
+                        }
+                        continue;
+                    }
+                    None => write.index,
+                },
+            };
+            if !retractions.covers_fact(key, || Fact::Erasure, unreadable_since) {
+                list.unreadable.get_or_insert(write.index);
+            }
+        }
+        list
+    }
+}
+
+impl Ranges {
+    pub(super) fn owns(key: &str) -> bool {
+        [RANGE, ADVISORY, EXCEPTION].iter().any(|family| key.starts_with(family.prefix()))
+    }
+
+    pub(super) fn insert(&mut self, key: String, history: &[Write], retractions: &Retractions) {
+        let mut writes = retractions.remaining(history);
+        if key.starts_with(RANGE.prefix()) {
+            let list = RangeList::new(&key, &writes, retractions);
+            self.lists.insert(key, list);
+            return;
+        }
+        // A retraction that cannot be read may cover any lift or exception.
+        if retractions.unreadable.is_some() {
+            writes.clear();
+        }
+        if key.starts_with(ADVISORY.prefix()) {
+            let read = |write: &Write| Some((serde_json::from_slice(write.value()?).ok()?, write.index));
+            self.decisions.insert(key, writes.into_iter().filter_map(read).collect());
+        } else {
+            let newest = history.last().filter(|newest| writes.last() == Some(newest));
+            let exception = newest.and_then(|write| match &write.content {
+                Content::Put { value, has_lapsed: false, .. } => Exception::read(&key, value, write.index),
+                _ => None,
+            });
+            self.exceptions.insert(key, exception);
+        }
+    }
+
+    /// `exempt` has the digests whose exceptions apply. The result is incomplete if this adds to `needs`.
+    pub(super) fn cover(&self, packages: &[Package], exempt: &[Hash], needs: &mut BTreeSet<String>) -> Cover {
+        let mut cover = Cover::default();
+        for package in packages {
+            let Some(list) = known(&self.lists, AdvisoryRange::key(package).to_string(), needs) else {
+                continue;
+            };
+            cover.unreadable.extend(list.unreadable.map(|index| (package.clone(), index)));
+            if list.ranges.is_empty() {
+                continue;
+            }
+            for (stated, index) in list.ranges.get(&package.scope()).into_iter().flatten() {
+                let coverage = stated.range.coverage(package);
+                if coverage == Coverage::Outside || self.lifted_at(stated, *index, needs).is_some() {
+                    continue;
+                }
+                let keys = exempt.iter().map(|digest| Exception::key(*digest, &stated.advisory).to_string());
+                let exceptions: Vec<_> = keys.filter_map(|key| self.exception(key, needs)).collect();
+                cover.matches.push(RangeMatch {
+                    stated: stated.clone(),
+                    index: *index,
+                    package: package.clone(),
+                    is_incomparable: coverage == Coverage::Incomparable,
+                    exception: exceptions.into_iter().max_by_key(|it| it.expires).cloned(),
+                });
+            }
+        }
+        cover
+            .matches
+            .sort_by(|a, b| a.stated.advisory.cmp(&b.stated.advisory).then(b.weight().cmp(&a.weight())));
+        cover.matches.dedup_by(|a, b| a.stated.advisory == b.stated.advisory);
+        cover
+    }
+
+    /// The ranges under a key, of all advisories or of one.
+    pub(super) fn stated(
+        &self,
+        key: String,
+        advisory: Option<&str>,
+        needs: &mut BTreeSet<String>,
+    ) -> Vec<StatedRange> {
+        let ranges =
+            known(&self.lists, key, needs).into_iter().flat_map(|list| list.ranges.values().flatten());
+        let wanted = ranges.filter(|(stated, _)| advisory.is_none_or(|id| stated.advisory == id));
+        let state = |(stated, index): &(AdvisoryRange, LogIndex)| StatedRange {
+            stated: stated.clone(),
+            index: *index,
+            lifted_at: self.lifted_at(stated, *index, needs),
+        };
+        wanted.map(state).collect()
+    }
+
+    /// Looks for the ranges of an advisory under the packages that its decisions name, and under those of `more`.
+    pub(super) fn advisory(
+        &self,
+        id: &str,
+        more: &[PackageRange],
+        needs: &mut BTreeSet<String>,
+    ) -> AdvisoryFacts {
+        let decisions = self.decisions(id, needs).to_vec();
+        let named = decisions.iter().flat_map(|(decision, _)| &decision.ranges).chain(more);
+        let keys: BTreeSet<_> = named.map(|range| AdvisoryRange::key(range.package()).to_string()).collect();
+        let ranges = keys.into_iter().flat_map(|key| self.stated(key, Some(id), needs)).collect();
+        AdvisoryFacts { decisions, ranges }
+    }
+
+    /// Whether a value of a key that has been read is erased or malformed.
+    pub(super) fn is_unreadable(&self, key: &str) -> bool {
+        self.lists.get(key).is_some_and(|list| list.unreadable.is_some())
+    }
+
+    pub(super) fn decisions(&self, advisory: &str, needs: &mut BTreeSet<String>) -> &[(Decision, LogIndex)] {
+        known(&self.decisions, Decision::key(advisory).to_string(), needs).map_or(&[], Vec::as_slice)
+    }
+
+    pub(super) fn exception(&self, key: String, needs: &mut BTreeSet<String>) -> Option<&Exception> {
+        known(&self.exceptions, key, needs)?.as_ref()
+    }
+
+    fn lifted_at(
+        &self,
+        stated: &AdvisoryRange,
+        index: LogIndex,
+        needs: &mut BTreeSet<String>,
+    ) -> Option<LogIndex> {
+        let mut decisions = self.decisions(&stated.advisory, needs).iter();
+        decisions.find(|(decision, at)| index < *at && decision.lifts(stated, index)).map(|(_, at)| *at)
+    }
+}
+
+impl RangeMatch {
+    /// Orders matches by how well they explain a refusal.
+    fn weight(&self) -> impl Ord + use<> {
+        (Verdict::from(self.stated.status).outcome(), !self.is_incomparable)
+    }
+}
+
+impl Cover {
+    /// The most severe match that has no exception.
+    pub(super) fn decisive(&self) -> Option<&RangeMatch> {
+        self.matches.iter().rev().filter(|it| it.exception.is_none()).max_by_key(|it| it.weight())
+    }
+}
+
+fn known<'a, T>(read: &'a BTreeMap<String, T>, key: String, needs: &mut BTreeSet<String>) -> Option<&'a T> {
+    let found = read.get(&key);
+    if found.is_none() {
+        needs.insert(key);
+    }
+    found
+}
