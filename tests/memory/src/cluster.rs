@@ -164,6 +164,11 @@ impl MemoryCluster {
         access::harden(&mut self.state());
     }
 
+    /// Reports a restore that awaits acceptance, until [`Self::mark_restored`]. Only a new client is certain to notice.
+    pub fn mark_restore_pending(&self) {
+        self.state().prove_pending_restore();
+    }
+
     /// Records an accepted restore that has inherited every transaction so far. The cluster keeps its name and keys, so only a new
     /// client is certain to notice.
     ///

@@ -54,6 +54,14 @@ impl Ledger {
         self.cosigned_at.insert(self.size(), clock.cosignature_seconds());
     }
 
+    /// A fork with one more put, which the transition function has not validated.
+    pub(crate) fn fork_with(&self, key: &[u8], value: Vec<u8>, clock: &Clock) -> Self {
+        let mut model = self.model.clone();
+        model.block(0, &[vec![quorate_model::put(key, value)]]);
+        let cosigned_at = [(model.size(), clock.cosignature_seconds())].into();
+        Self { model, requests: BTreeMap::new(), cosigned_at }
+    }
+
     pub(crate) fn size(&self) -> u64 {
         self.model.size()
     }

@@ -4,6 +4,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures::stream::{self, BoxStream, StreamExt as _};
+use quorate_core::name::LedgerName;
+use quorate_core::restore::RESTORE_KEY;
 use quorate_proto::v1::{self, ledger_server};
 use tonic::{Request, Response, Status, Streaming};
 
@@ -86,6 +88,9 @@ impl ledger_server::Ledger for Connection {
     async fn get_many(&self, request: Request<v1::GetManyRequest>) -> Reply<v1::GetManyResponse> {
         let state = self.state()?;
         let ledger = state.ledger(&request.get_ref().ledger)?;
+        let asks_for_restore = request.get_ref().ledger == LedgerName::SYSTEM
+            && request.get_ref().keys.iter().any(|key| key == RESTORE_KEY);
+        let ledger = state.pending_restore.as_ref().filter(|_| asks_for_restore).unwrap_or(ledger);
         keys::get_many(ledger, &state.clock, request.into_inner()).map(Response::new)
     }
 

@@ -9,7 +9,7 @@ use quorate_core::access::CLUSTER;
 use quorate_core::entry::{Salt, request_id};
 use quorate_core::name::LedgerName;
 use quorate_core::policy::Policy;
-use quorate_core::restore::RestoreRecord;
+use quorate_core::restore::{RESTORE_KEY, RestoreRecord};
 use quorate_fixtures::ledger::nodes::founders;
 use quorate_fixtures::ledger::replica::{CLUSTER_ID, CLUSTER_NAME, Replica, block, genesis, origin, record};
 use quorate_fixtures::ledger::requests::put;
@@ -43,6 +43,8 @@ pub(crate) struct State {
     pub(crate) fails_after_next_commit: bool,
     /// Whether transactions are neither checked for marks nor stamped.
     pub(crate) is_before_upgrade: bool,
+    /// While a restore is pending, the fork of `_system` that proves it.
+    pub(crate) pending_restore: Option<Ledger>,
     /// Wakes the calls that wait for a block or for a change of availability.
     pub(crate) changes: watch::Sender<()>,
     replica: Replica,
@@ -59,6 +61,7 @@ impl State {
             loses_next_response: false,
             fails_after_next_commit: false,
             is_before_upgrade: false,
+            pending_restore: None,
             changes: watch::Sender::new(()),
             replica: Replica::empty(CACHE_BYTES),
         };
@@ -108,15 +111,24 @@ impl State {
 
     /// Nothing can write a pending restore after the first transaction, so this assumes one, and returns its acceptance.
     pub(crate) fn assume_restore(&mut self) -> RestoreRecord {
-        let pending = RestoreRecord {
-            cluster: origin().as_str().to_owned(),
-            cut_off_time: self.clock.block_time().get(),
-            ..RestoreRecord::default()
-        };
+        let pending = self.restore_record();
+        self.pending_restore = None;
         assert!(self.clock.advance(Duration::from_millis(1)));
         let accepted = RestoreRecord::acceptance(Some(&pending), "a test").unwrap();
         self.replica.store.cluster.restore = Some(pending.into());
         accepted
+    }
+
+    /// Clients check the proof of a restore apart from all other checkpoints, so it can come from a fork.
+    pub(crate) fn prove_pending_restore(&mut self) {
+        let record = self.restore_record().encode_to_vec();
+        self.pending_restore =
+            Some(self.ledgers[LedgerName::SYSTEM].fork_with(RESTORE_KEY, record, &self.clock));
+    }
+
+    fn restore_record(&self) -> RestoreRecord {
+        let (cluster, cut_off_time) = (origin().as_str().to_owned(), self.clock.block_time().get());
+        RestoreRecord { cluster, cut_off_time, ..RestoreRecord::default() }
     }
 
     /// The logs of `_system` and `default`, and a majority of the nodes.
