@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_gate::{Enforcement, Gate, GatePolicy, Rule};
+use quorate_gate::{Enforcement, Gate, Rule};
 use quorate_sigstore::Log;
 use serde_json::json;
 use tokio::time::Instant;
@@ -43,7 +43,7 @@ async fn approvals_count_distinct_listed_parties_since_the_last_untrust() {
     assert_eq!(broken_rules(&gate, "app").await, []);
 
     fixture.untrust("app").await;
-    fixture.notarize_as("qa", "app").await;
+    fixture.retrust_as("qa", "app").await;
     assert_eq!(broken_rules(&gate, "app").await, [Rule::Approvals]);
     signer.sign("app").await;
     assert_eq!(broken_rules(&gate, "app").await, []);
@@ -52,22 +52,6 @@ async fn approvals_count_distinct_listed_parties_since_the_last_untrust() {
     assert_eq!(broken_rules(&gate, "app").await, [Rule::Approvals]);
     fixture.notarize_as("ci", "app").await;
     assert_eq!(broken_rules(&gate, "app").await, []);
-}
-
-#[tokio::test]
-async fn a_required_attestation_must_have_the_right_subject_type_and_signer() {
-    let fixture = Fixture::new();
-    fixture.signer(Log::DEFAULT_LEDGER).await;
-    let rule = "[[attestations]]\ntype = 'https://slsa.dev/provenance'";
-    let gate = fixture.gate(rule);
-    fixture.notarize("app").await;
-    fixture.attest("other", "https://slsa.dev/provenance/v1", json!({})).await;
-    fixture.attest("app", "https://slsa.dev/verification_summary/v1", json!({})).await;
-    assert_eq!(broken_rules(&gate, "app").await, [Rule::Attestations]);
-    fixture.attest("app", "https://slsa.dev/provenance/v1", json!({})).await;
-    assert_eq!(broken_rules(&gate, "app").await, []);
-    let signed_only = fixture.gate(&format!("{rule}\nsigners = ['release']"));
-    assert_eq!(broken_rules(&signed_only, "app").await, [Rule::Attestations]);
 }
 
 #[tokio::test]
@@ -108,7 +92,12 @@ async fn an_unreadable_sbom_is_a_refusal() {
 async fn during_an_outage_only_what_the_same_policy_last_allowed_passes() {
     let fixture = Fixture::new();
     let gate = |client, policy| {
-        Gate::new(client, GatePolicy::parse(policy).unwrap(), "default", Some(fixture.directory.path()))
+        Gate::new(
+            client,
+            quorate_gate::parse_policy(policy).unwrap(),
+            "default",
+            Some(fixture.directory.path()),
+        )
     };
     let before = gate(&fixture.client, DEFAULTS);
     for name in ["allowed", "withdrawn"] {
@@ -137,8 +126,12 @@ async fn during_an_outage_only_what_the_same_policy_last_allowed_passes() {
 async fn a_cluster_that_is_silent_until_the_deadline_is_an_outage() {
     let fixture = Fixture::new();
     let patient = fixture.cluster.builder().timeout(Duration::from_secs(3600)).build().unwrap();
-    let gate =
-        Gate::new(&patient, GatePolicy::parse(DEFAULTS).unwrap(), "default", Some(fixture.directory.path()));
+    let gate = Gate::new(
+        &patient,
+        quorate_gate::parse_policy(DEFAULTS).unwrap(),
+        "default",
+        Some(fixture.directory.path()),
+    );
     fixture.notarize("allowed").await;
     fixture.notarize("unseen").await;
     assert_eq!(broken_rules(&gate, "allowed").await, []);

@@ -5,7 +5,6 @@ use quorate_admin::retention::{Selection, plan};
 use quorate_client::{LogIndex, LogRecord, Micros, Transaction};
 use quorate_gate::Rule;
 use quorate_keys::registry::is_protected;
-use quorate_notary::RetrustPolicy;
 
 use crate::support::{COMPONENT, Fixture, decide, rules, sbom};
 
@@ -16,9 +15,8 @@ async fn erasing_everything_that_is_old_changes_no_decision() {
     let ledger = fixture.client.ledger("default");
     // The log shares the ledger, so that the same retention covers it.
     let signer = fixture.signer("default").await;
-    fixture.notary.set_retrust_policy(RetrustPolicy::Explicit).await.unwrap();
     fixture.notarize("attested").await;
-    fixture.attest("attested", "https://cyclonedx.org/bom", sbom()).await;
+    fixture.attest("attested", "https://cyclonedx.org/bom", sbom(COMPONENT)).await;
     fixture.notarize_with_sbom("attached").await;
     // Another spelling, so that the refusals depend on an alias entry too.
     fixture.untrust(&COMPONENT.replace("left", "Left")).await;

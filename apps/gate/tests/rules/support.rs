@@ -6,9 +6,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_client::Client;
 use quorate_core::hash::sha256;
-use quorate_gate::{Decision, Gate, GatePolicy, Rule};
+use quorate_gate::{Decision, Gate, Rule};
 use quorate_memory::MemoryCluster;
-use quorate_notary::{Artifact, Artifacts, Claim, NotarizeOptions, Notary};
+use quorate_notary::{Artifact, Artifacts, Claim, NotarizeOptions, Notary, Retractable};
 use quorate_sigstore::{Attestations, Document, Log, PublicKey, SecretKey, Sequencer, Setup, Submission};
 use rcgen::{KeyPair, PublicKeyData as _, SigningKey as _};
 use serde_json::{Value, json};
@@ -27,14 +27,30 @@ pub(crate) struct Fixture {
 /// A package if the name is a package URL, and otherwise the hash of the name.
 pub(crate) fn artifact(name: &str) -> Artifacts {
     if name.starts_with("pkg:") {
-        vec![Artifact::identify(name).unwrap()].into()
+        vec![quorate_notary::identify(name).unwrap()].into()
     } else {
         vec![Artifact::from_hash(sha256(&[name.as_bytes()]))].into()
     }
 }
 
-pub(crate) fn sbom() -> Value {
-    json!({"bomFormat": "CycloneDX", "components": [{"name": "left", "purl": COMPONENT}]})
+/// An SBOM that lists one package or artifact.
+pub(crate) fn sbom(component: &str) -> Value {
+    let component = if component.starts_with("pkg:") {
+        json!({"name": "package", "purl": component})
+    } else {
+        json!({"name": component, "hashes": [{"alg": "SHA-256", "content": artifact(component).all()[0].key()}]})
+    };
+    json!({"bomFormat": "CycloneDX", "components": [component]})
+}
+
+/// An in-toto statement about an artifact.
+pub(crate) fn statement(name: &str, predicate_type: &str, predicate: &Value) -> Value {
+    json!({
+        "_type": "https://in-toto.io/Statement/v1",
+        "subject": [{"digest": {"sha256": artifact(name).all()[0].key()}}],
+        "predicateType": predicate_type,
+        "predicate": predicate,
+    })
 }
 
 pub(crate) async fn decide(gate: &Gate, name: &str) -> Decision {
@@ -60,23 +76,40 @@ impl Fixture {
     }
 
     pub(crate) fn gate(&self, policy: &str) -> Gate {
-        Gate::new(&self.client, GatePolicy::parse(policy).unwrap(), "default", None)
+        Gate::new(&self.client, quorate_gate::parse_policy(policy).unwrap(), "default", None)
+    }
+
+    pub(crate) async fn notary_as(&self, principal: &str) -> Notary {
+        Notary::new(self.cluster.ledger_as(principal).await)
     }
 
     pub(crate) async fn notarize_as(&self, principal: &str, name: &str) {
-        let notary = Notary::new(self.cluster.ledger_as(principal).await);
-        notary.notarize(&artifact(name), &NotarizeOptions::default()).await.unwrap();
+        self.notary_as(principal).await.notarize(&artifact(name), &NotarizeOptions::default()).await.unwrap();
     }
 
     pub(crate) async fn notarize(&self, name: &str) {
         self.notary.notarize(&artifact(name), &NotarizeOptions::default()).await.unwrap();
     }
 
-    pub(crate) async fn notarize_with_sbom(&self, name: &str) {
+    pub(crate) async fn retrust_as(&self, principal: &str, name: &str) {
+        let options = NotarizeOptions { retrust: true, ..NotarizeOptions::default() };
+        self.notary_as(principal).await.notarize(&artifact(name), &options).await.unwrap();
+    }
+
+    /// Options that attach an SBOM with this component.
+    pub(crate) fn listing(&self, component: &str) -> NotarizeOptions {
         let path = self.directory.path().join("sbom.json");
-        fs::write(&path, sbom().to_string()).unwrap();
-        let options = NotarizeOptions { sbom: Some(path), ..NotarizeOptions::default() };
-        self.notary.notarize(&artifact(name), &options).await.unwrap();
+        fs::write(&path, sbom(component).to_string()).unwrap();
+        NotarizeOptions { sbom: Some(path), ..NotarizeOptions::default() }
+    }
+
+    pub(crate) async fn notarize_with_sbom(&self, name: &str) {
+        self.notary.notarize(&artifact(name), &self.listing(COMPONENT)).await.unwrap();
+    }
+
+    pub(crate) async fn retract(&self, what: Retractable) {
+        let plan = self.notary.plan_retraction(&what).await.unwrap();
+        self.notary.retract(&plan, "a test").await.unwrap();
     }
 
     pub(crate) async fn untrust(&self, name: &str) {
@@ -89,15 +122,28 @@ impl Fixture {
 
     /// Stores an unsigned attestation.
     pub(crate) async fn attest(&self, name: &str, predicate_type: &str, predicate: Value) {
-        let statement = json!({
-            "_type": "https://in-toto.io/Statement/v1",
-            "subject": [{"digest": {"sha256": artifact(name).all()[0].key()}}],
-            "predicateType": predicate_type,
-            "predicate": predicate,
-        });
-        let document = Document::parse_all(statement.to_string().into()).unwrap().remove(0);
-        let store = Attestations::open(self.client.ledger("default"), None).await.unwrap();
-        store.store(&store.verify(document, &[]).await.unwrap()).await.unwrap();
+        self.store_as("anonymous", &statement(name, predicate_type, &predicate)).await;
+    }
+
+    /// Stores an unsigned statement.
+    pub(crate) async fn store_as(&self, principal: &str, document: &Value) {
+        self.store(principal, document, &[]).await;
+    }
+
+    /// Signs a statement, and stores its DSSE envelope.
+    pub(crate) async fn store_signed(&self, key: &KeyPair, statement: &Value) {
+        let (kind, payload) = ("application/vnd.in-toto+json", statement.to_string());
+        let signed = format!("DSSEv1 {} {kind} {} {payload}", kind.len(), payload.len());
+        let signature = STANDARD.encode(key.sign(signed.as_bytes()).unwrap());
+        let envelope = json!({"payloadType": kind, "payload": STANDARD.encode(payload), "signatures": [{"sig": signature}]});
+        self.store("anonymous", &envelope, &[PublicKey::from_der(&key.subject_public_key_info()).unwrap()])
+            .await;
+    }
+
+    async fn store(&self, principal: &str, document: &Value, keys: &[PublicKey]) {
+        let document = Document::parse_all(document.to_string().into()).unwrap().remove(0);
+        let store = Attestations::open(self.cluster.ledger_as(principal).await, None).await.unwrap();
+        store.store(&store.verify(document, keys).await.unwrap()).await.unwrap();
     }
 
     /// Creates a Sigstore log in a ledger, and registers a signer as `release`.
@@ -114,7 +160,7 @@ impl Fixture {
 }
 
 pub(crate) struct Signer {
-    key: KeyPair,
+    pub(crate) key: KeyPair,
     sequencer: Sequencer,
 }
 

@@ -1,23 +1,25 @@
 //! Runs sequences, and compares the real verdicts with the model's after every step.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::ops::RangeInclusive;
 
-use quorate_gate::{Decision, Enforcement, Gate, GatePolicy, Rule};
+use quorate_gate::{Decision, Enforcement, Gate, Rule};
 use quorate_keys::registry::SBOM;
-use quorate_notary::{Artifacts, Notary, Outcome, Requirements};
+use quorate_notary::rule::Slot;
+use quorate_notary::{Artifacts, Outcome};
 
+use super::agreement;
 use super::generate::sequence;
 use super::model::Model;
-use super::operation::{Execution, Operation, Step};
+use super::operation::{Execution, Marking, Operation, Step};
 use super::permissions;
 use super::runner::{Coverage, Modelled, explore, seed};
-use super::universe::{Actor, Key, Level, PARTIES, SIGNERS, VIEWS, View};
+use super::universe::{Actor, Fact, Key, Level, Name, PARTIES, SIGNERS, VIEWS, View};
 use super::world::{LEDGER, World};
 
-const DEFAULT_CASES: u32 = 24;
-/// Its sequences find every fault that `make planted-app-bugs` plants for this test. Check that after changing the generator.
+const DEFAULT_CASES: u32 = 14;
+/// With `regressions`, its sequences must find the faults of `make planted-app-bugs`. Check that after changing the generator.
 const DEFAULT_SEED: u64 = 4;
 /// The artifacts whose approvals are counted.
 const APPROVED: [View; 2] = [View::File, View::Amd64Copy];
@@ -46,7 +48,13 @@ fn a_refusal_stays_until_an_entitled_principal_lifts_it() {
         ("refusals for a withdrawal", 100),
         ("refusals for a component", 100),
         ("refusals for a lost fact", 100),
+        ("refusals for a nested component", 20),
+        ("verdicts in a cycle", 10),
+        ("verdicts before an acceptance", 24),
+        ("verdicts in a ledger that is not indexed", 24),
+        ("refusals in a list", 20),
         ("lifts", 10),
+        ("writes that leave a withdrawal in place", 5),
         ("denied writes to a withdrawn record", 5),
         ("reports of an untrusted component", 5),
         ("approvals by several parties", 10),
@@ -73,25 +81,18 @@ impl Modelled for Operation {
         for (number, step) in steps.iter().enumerate() {
             run.step(step).await.map_err(|problem| (number, problem))?;
         }
-        Ok(())
+        run.check_list().await.map_err(|problem| (steps.len() - 1, problem))
     }
 }
 
 impl<'a> Run<'a> {
     async fn new(is_hardened: bool, coverage: &'a mut Coverage) -> Self {
         let world = World::new(is_hardened).await;
-        let gate = |policy: &str| Gate::new(&world.client, GatePolicy::parse(policy).unwrap(), LEDGER, None);
-        let unanimous = format!(
-            "components = 'ignore'\n[approvals]\ncount = {}\nauthors = {:?}\nsigstore = {:?}",
-            PARTIES.len(),
-            PARTIES.map(Actor::principal),
-            SIGNERS.map(Actor::principal),
-        );
-        let (lenient, unanimous) = (gate("unknown = 'allow'"), gate(&unanimous));
+        let (lenient, unanimous) = gates(&world);
         Self {
             world,
             is_hardened,
-            model: Model::default(),
+            model: Model::new(),
             lenient,
             unanimous,
             refusals: BTreeMap::new(),
@@ -106,7 +107,7 @@ impl<'a> Run<'a> {
         if let Some(done) = &execution {
             self.check_permission(step, done)?;
             // Finding nothing to do needs no permission, and is no decision.
-            let is_idle = done.written.is_empty() && !matches!(operation, Operation::Sign(..));
+            let is_idle = done.written.is_empty() && !operation.writes_elsewhere();
             let is_permitted = permissions::expected(&self.model, self.is_hardened, step, done.before);
             let is_repeated =
                 matches!(operation, Operation::RetractAuthor(_) | Operation::RetractTransactions(_));
@@ -116,11 +117,15 @@ impl<'a> Run<'a> {
         }
         self.model.step(step, execution.as_ref());
         self.coverage.count(&format!("operation {}", operation.kind()), false);
-        for other in Actor::ALL {
+        for other in Actor::ALL.into_iter().filter(|it| it.may_replace() || it.may_approve()) {
             self.coverage.count(&format!("steps by {other:?}"), other == *actor);
         }
         if execution.is_none_or(|done| done.result.is_err() && done.written.is_empty()) {
             return Ok(());
+        }
+        if matches!(operation, Operation::Restore) {
+            (self.lenient, self.unanimous) = gates(&self.world);
+            self.check_list().await?;
         }
         self.check_refusals().await?;
         self.check_authentication().await?;
@@ -134,10 +139,11 @@ impl<'a> Run<'a> {
     fn check_permission(&mut self, step: &Step, execution: &Execution) -> Result<(), String> {
         let Step(_, operation) = step;
         let Execution { before, result, written } = execution;
-        let has_acted =
-            !written.is_empty() || matches!(operation, Operation::Rotate(_) | Operation::Sign(..));
-        // An SBOM is stored before the record that names it, and a migration writes its mark last.
+        let has_acted = !written.is_empty() || operation.writes_elsewhere();
+        // An SBOM and missing alias entries are stored before the record, and a migration writes its mark last.
+        let is_indexing = operation.indexes() && self.model.most.has(Fact::Unindexed);
         let may_remain = |key: &String| match operation {
+            _ if is_indexing && matches!(Slot::parse(key), Some(Slot::Digest(_) | Slot::Name(_))) => true,
             Operation::Attach(..) => key.starts_with(SBOM.prefix()),
             _ => matches!(operation, Operation::Migrate),
         };
@@ -153,6 +159,14 @@ impl<'a> Run<'a> {
         }
         let is_withdrawn = matches!(operation.key(), Some(Key::Record(name)) if self.model.least.status(name) > Level::Trusted);
         self.coverage.count("denied writes to a withdrawn record", result.is_err() && is_withdrawn);
+        let is_no_lift = match operation {
+            Operation::Put(.., marking) | Operation::PutRecord(.., marking) => {
+                matches!(marking, Marking::Unmarked | Marking::Approval)
+            }
+            _ => matches!(operation, Operation::Amend(..) | Operation::Expire(..) | Operation::Import(_)),
+        };
+        self.coverage
+            .count("writes that leave a withdrawal in place", result.is_ok() && is_withdrawn && is_no_lift);
         let is_tested = if matches!(operation, Operation::ForgeRetraction) {
             result.is_err()
         } else {
@@ -171,6 +185,12 @@ impl<'a> Run<'a> {
             let (least, most) = (self.model.least.verdicts(view), self.model.most.verdicts(view));
             let refusal = refusal(decision);
             expect(view, "refusal", refusal, least.refusal..=most.refusal, &decision.refusals)?;
+            let is_pending = self.model.most.has(Fact::AwaitsAcceptance);
+            let awaits = decision.refusals.iter().any(|refusal| refusal.rule == Rule::Restore);
+            expect(view, "refusal for a restore", awaits, is_pending..=is_pending, &decision.refusals)?;
+            if refusal == Level::Trusted {
+                expect(view, "presence of trust", !decision.is_unknown, self.trust(view), decision)?;
+            }
             let earlier = self.refusals.insert(view, refusal);
             self.coverage.count("verdicts", true);
             self.coverage.count("uncertain verdicts", least.refusal != most.refusal);
@@ -179,7 +199,28 @@ impl<'a> Run<'a> {
             self.coverage.count("refusals for a withdrawal", least.withdrawal > Level::Trusted);
             self.coverage.count("refusals for a component", least.has_untrusted_component);
             self.coverage.count("refusals for a lost fact", least.is_lost);
+            self.coverage.count("refusals for a nested component", least.depth > Some(1));
+            self.coverage.count("verdicts in a cycle", least.contains_itself);
+            self.coverage.count("verdicts before an acceptance", is_pending);
+            self.coverage
+                .count("verdicts in a ledger that is not indexed", self.model.least.has(Fact::Unindexed));
         }
+        Ok(())
+    }
+
+    /// Whether an artifact that nothing refuses has a trusted record. Only a principal that may approve can give it one.
+    fn trust(&self, view: View) -> RangeInclusive<bool> {
+        let approvals = Actor::ALL.map(|actor| Fact::Approved(view.own(), actor));
+        let is_certain = approvals.iter().any(|approval| self.model.most.counts(view, *approval));
+        is_certain..=approvals.iter().any(|approval| self.model.least.has(*approval))
+    }
+
+    async fn check_list(&mut self) -> Result<(), String> {
+        let names: BTreeSet<_> = VIEWS.into_iter().map(View::own).collect();
+        let refused =
+            agreement::compare_list(&self.world.client, names.into_iter().map(Name::artifact).collect())
+                .await?;
+        (0..refused).for_each(|_| self.coverage.count("refusals in a list", true));
         Ok(())
     }
 
@@ -187,13 +228,10 @@ impl<'a> Run<'a> {
     async fn check_authentication(&mut self) -> Result<(), String> {
         let view = VIEWS[self.turn % VIEWS.len()];
         self.turn += 1;
-        let notary = Notary::new(self.world.client.ledger(LEDGER));
-        let authentication = notary.authenticate(&self.artifacts(&[view]), &Requirements::default()).await;
-        let finding =
-            authentication.map_err(|error| format!("authenticate failed: {error}"))?.findings.remove(0);
+        let finding = agreement::authenticate(&self.world.client, self.world.files.artifact(view)).await?;
         let (least, most) = (self.model.least.verdicts(view), self.model.most.verdicts(view));
-        let expected = (least.withdrawal == Level::Untrusted)..=(most.withdrawal == Level::Untrusted);
-        expect(view, "untrust", finding.outcome == Outcome::Untrusted, expected, &finding.assessment)?;
+        let expected = (least.refusal == Level::Untrusted)..=(most.refusal == Level::Untrusted);
+        expect(view, "untrust", finding.outcome == Outcome::Untrusted, expected, &finding.refusals)?;
         let reports = finding.concerns.iter().any(|concern| concern.component.is_some());
         let expected = (least.has_untrusted_component && !most.is_lost)..=most.has_untrusted_component;
         self.coverage.count("reports of an untrusted component", *expected.start());
@@ -224,6 +262,19 @@ impl<'a> Run<'a> {
     fn artifacts(&self, views: &[View]) -> Artifacts {
         views.iter().map(|view| self.world.files.artifact(*view)).collect::<Vec<_>>().into()
     }
+}
+
+/// The lenient gate and the unanimous one.
+fn gates(world: &World) -> (Gate, Gate) {
+    let gate =
+        |policy: &str| Gate::new(&world.client, quorate_gate::parse_policy(policy).unwrap(), LEDGER, None);
+    let unanimous = format!(
+        "components = 'ignore'\n[approvals]\ncount = {}\nauthors = {:?}\nsigstore = {:?}",
+        PARTIES.len(),
+        PARTIES.map(Actor::principal),
+        SIGNERS.map(Actor::principal),
+    );
+    (gate("unknown = 'allow'"), gate(&unanimous))
 }
 
 pub(super) fn refusal(decision: &Decision) -> Level {

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
+use quorate_core::access::Role;
 use quorate_core::hash::{Hash, sha256};
 use quorate_keys::registry::{ATTESTATION, ATTESTATION_DOCUMENT, SBOM};
 use quorate_notary::rule::Slot;
@@ -57,8 +58,8 @@ impl Name {
 
     pub(super) fn artifact(self) -> Artifact {
         match self {
-            Self::Left => Artifact::identify("pkg:npm/left@1.0.0").unwrap(),
-            Self::Right => Artifact::identify("pkg:npm/right@1.0.0").unwrap(),
+            Self::Left => quorate_notary::identify("pkg:npm/left@1.0.0").unwrap(),
+            Self::Right => quorate_notary::identify("pkg:npm/right@1.0.0").unwrap(),
             _ => Artifact::from_hash(sha256(&[&self.bytes()])),
         }
     }
@@ -78,8 +79,16 @@ impl Name {
 
 impl Sbom {
     fn json(self) -> serde_json::Value {
-        let purl = self.0.map_or_else(|| "pkg:npm/harmless@1.0.0".to_owned(), |name| name.artifact().name);
-        json!({"bomFormat": "CycloneDX", "components": [{"name": "library", "purl": purl}]})
+        let component = match self.0 {
+            None => json!({"name": "library", "purl": "pkg:npm/harmless@1.0.0"}),
+            Some(name @ (Name::Left | Name::Right)) => {
+                json!({"name": "library", "purl": name.artifact().name})
+            }
+            Some(name) => {
+                json!({"name": format!("{name:?}"), "hashes": [{"alg": "SHA-256", "content": name.digest().to_string()}]})
+            }
+        };
+        json!({"bomFormat": "CycloneDX", "components": [component]})
     }
 }
 
@@ -130,6 +139,18 @@ impl Value {
 }
 
 impl Actor {
+    pub(super) fn roles(self) -> Vec<Role> {
+        let own = format!("{self:?}").to_lowercase();
+        let names = match self {
+            Self::Leader => vec![],
+            Self::Security => vec!["notary"],
+            Self::Thief => vec!["builder"],
+            Self::Client => vec!["builder", "writer"],
+            _ => vec![own.as_str()],
+        };
+        names.into_iter().map(|name| Role::named(name).unwrap()).collect()
+    }
+
     pub(super) fn principal(self) -> String {
         match self {
             Self::Leader => "operator".to_owned(),

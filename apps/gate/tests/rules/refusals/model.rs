@@ -1,17 +1,24 @@
-//! The model: the facts that each operation adds and removes, and the verdicts that follow. It shares no code with the product.
-
-use std::collections::{BTreeMap, BTreeSet};
+//! The model: the facts that each operation adds and removes. It shares no code with the product.
 
 use super::journal::{Effect, Effect::*, Journal};
-use super::operation::{Before, Execution, Operation, Step, Value, Verdicts};
-use super::universe::{Actor, Fact, Fact::*, Key, Level, Level::*, Name, PARTIES, Sbom, View};
+use super::operation::{Before, Execution, Marking, Operation, Step, Value};
+use super::state::State;
+use super::universe::{Actor, Fact, Fact::*, Key, Level, Level::*, Name, Sbom, View};
 
-/// The facts that hold, each with the last step that added it.
-#[derive(Debug, Default)]
-pub(super) struct State(BTreeMap<Fact, usize>);
+/// What a put can do, as `docs/formats.md` defines it under "Marks".
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Power {
+    /// It can only withdraw.
+    Ordinary,
+    /// It can approve, but it is an amendment.
+    Add,
+    /// It can also replace junk.
+    Replace,
+    Lift,
+}
 
 /// Every real verdict must lie between those of the states with the `least` and the `most` reasons to refuse.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Model {
     pub(super) least: State,
     pub(super) most: State,
@@ -19,64 +26,20 @@ pub(super) struct Model {
     journal: Journal<Fact>,
 }
 
-impl State {
-    pub(super) fn has(&self, fact: Fact) -> bool {
-        self.0.contains_key(&fact)
-    }
-
-    fn facts(&self, selects: fn(Fact) -> bool) -> Vec<Fact> {
-        self.0.keys().copied().filter(|fact| selects(*fact)).collect()
-    }
-
-    pub(super) fn status(&self, name: Name) -> Level {
-        let level = [Untrusted, Unsupported].into_iter().find(|level| self.has(Withdrawn(name, *level)));
-        if self.has(Damaged(Key::Record(name))) { Untrusted } else { level.unwrap_or(Trusted) }
-    }
-
-    fn aliases(&self, image: Name) -> Vec<Name> {
-        Name::LISTING.into_iter().filter(|digest| self.has(Alias(image, *digest))).collect()
-    }
-
-    /// An index has the identities of its images, but its images do not have each other's.
-    fn names(&self, view: View) -> BTreeSet<Name> {
-        let images = [Name::Amd64, Name::Arm64].into_iter();
-        let images = images.filter(|image| *image == view.own() || self.has(RefersTo(view.own(), *image)));
-        images.flat_map(|image| [vec![image], self.aliases(image)].concat()).chain(view.names()).collect()
-    }
-
-    fn withdrawal(&self, name: Name) -> Level {
-        if self.has(Damaged(Key::Aliases(name))) { Untrusted } else { self.status(name) }
-    }
-
-    pub(super) fn verdicts(&self, view: View) -> Verdicts {
-        let names = self.names(view);
-        let mut is_lost = names.iter().any(|name| self.has(Erased(*name)));
-        let mut component = Trusted;
-        for fact in self.0.keys() {
-            let &Document(name, key) = fact else { continue };
-            let Some((sbom, file)) = key.document().filter(|_| names.contains(&name)) else { continue };
-            is_lost |= self.has(Damaged(key)) || self.has(Damaged(file));
-            component = component.max(sbom.0.map_or(Trusted, |package| self.withdrawal(package)));
-        }
-        let withdrawal = names.iter().map(|name| self.withdrawal(*name)).max().unwrap();
-        let resets = names.iter().map(|name| Reset(*name)).chain([Deleted(view.own())]);
-        let reset = resets.filter_map(|fact| self.0.get(&fact)).max();
-        let counts = |fact| self.0.get(&fact) > reset;
-        let approves = |party| counts(Approved(view.own(), party)) || counts(Signed(view.own(), party));
-        Verdicts {
-            refusal: if is_lost { Untrusted } else { withdrawal.max(component) },
-            withdrawal,
-            is_lost,
-            has_untrusted_component: component == Untrusted,
-            approvals: PARTIES.into_iter().filter(|party| approves(*party)).count(),
-        }
-    }
-}
-
 impl Model {
+    pub(super) fn new() -> Self {
+        let mut journal = Journal::default();
+        journal.insert(0, None, Add, Unindexed);
+        let state = || State([(Unindexed, 0)].into());
+        Self { least: state(), most: state(), authors: Vec::new(), journal }
+    }
+
     pub(super) fn step(&mut self, Step(actor, operation): &Step, execution: Option<&Execution>) {
         self.authors.push(*actor);
         let damaged = |sbom: &Sbom| Damaged(Key::SbomFile(*sbom));
+        if let Some(execution) = execution.filter(|_| operation.indexes()) {
+            self.index(execution.result.is_ok());
+        }
         match (execution, operation) {
             (Some(Execution { result: Ok(()), before, .. }), _) => self.apply(operation, *before),
             // These two can be denied after their first transaction.
@@ -88,36 +51,43 @@ impl Model {
     }
 
     fn apply(&mut self, operation: &Operation, before: Before) {
+        let unmarked = self.power(Marking::Unmarked);
         match *operation {
-            Operation::Notarize(view) | Operation::Copy(view) => self.notarize(view, before),
-            Operation::Retrust(view) => self.retrust(view),
+            Operation::Notarize(view) => self.notarize(view, before),
+            Operation::Retrust(view) if self.authors[self.now()].may_lift() => self.retrust(view),
+            Operation::Retrust(view) => self.notarize(view, before),
             Operation::Attach(view, ref sboms) => {
                 self.notarize(view, before);
                 sboms.iter().for_each(|sbom| self.store(view.own(), Key::SbomFile(*sbom)));
             }
             Operation::Attest(name, sbom) => self.store(name, Key::Attestation(name, sbom)),
-            Operation::Withdraw(view, level) => {
-                self.record(view.own(), level, (level == Unsupported).then_some(Remove));
-                self.link(view);
-                self.seal(view.own(), Add);
-            }
-            Operation::RecordAsEarlierRelease(view, level) => {
-                self.record(view.own(), level, Some(Remove));
+            Operation::Withdraw(view, level) => self.withdraw(view, level),
+            Operation::PutRecord(view, level, marking) => {
+                self.record(view.own(), level, self.power(marking));
                 view.manifests().iter().take(1).for_each(|it| self.push(Add, Alias(view.own(), *it)));
             }
-            Operation::Amend(key, value) => self.put(key, value, None),
-            Operation::Import(name) => self.record(name, Trusted, None),
-            Operation::Expire(key @ Key::Record(name), value) => {
-                self.put(key, value, Some(Remove));
-                self.push(MayAdd, Deleted(name));
+            Operation::Put(key, value, marking) => self.put(key, value, self.power(marking)),
+            Operation::Amend(key, value, marking) => {
+                self.put(key, value, self.power(marking).min(Power::Add))
             }
-            Operation::Put(key, value) | Operation::Expire(key, value) => self.put(key, value, Some(Remove)),
-            Operation::Delete(Key::Record(name)) => self.push(Add, Deleted(name)),
+            Operation::Import(name) => self.record(name, Trusted, unmarked.min(Power::Add)),
+            Operation::Expire(key, value) => {
+                self.put(key, value, unmarked);
+                if let Key::Record(name) = key {
+                    self.push(MayAdd, Deleted(name));
+                }
+            }
+            // Deleting an ordinary value ends nothing.
+            Operation::Delete(Key::Record(name)) => {
+                self.push(Add.certain_if(self.least.has(Recorded(name))), Deleted(name));
+            }
             Operation::Delete(Key::Aliases(_)) => {}
             Operation::Delete(key) => self.push(Add, Damaged(key)),
             Operation::Erase(key, _) => self.erase(key, before.erased.unwrap()),
-            Operation::Migrate => self.migrate(Add.certain_if(self.journal.retractions.is_empty())),
-            Operation::RequireRetrust(is_on) => self.push(if is_on { Add } else { Remove }, RequiresRetrust),
+            Operation::Migrate => {
+                self.migrate(Add.certain_if(self.journal.retractions.is_empty()));
+                self.push(Remove, Unindexed);
+            }
             Operation::Seal(name) => self.push(Add, Sealed(name)),
             Operation::Unseal(name) => self.push(Remove, Sealed(name)),
             Operation::RetractDocument(view, key) => self.remove(view, |name| Document(name, key)),
@@ -128,43 +98,60 @@ impl Model {
             }
             Operation::RetractTransactions(step) => self.retract(vec![step]),
             Operation::Sign(party, name) => self.push(Add, Signed(name, party)),
+            Operation::Restore => self.push(Add, AwaitsAcceptance),
+            Operation::AcceptRestore => self.push(Remove, AwaitsAcceptance),
             Operation::Retention | Operation::Rotate(_) | Operation::ForgeRetraction => {}
         }
     }
 
-    /// `lift` is `None` for a write that must not lift anything. A lift removes only the withdrawals that its author could see.
-    fn record(&mut self, name: Name, level: Level, lift: Option<Effect>) {
-        let actor = self.authors[self.now()];
-        if let Some(effect) = lift.filter(|_| !actor.is_builder()) {
+    /// The power of a put of the current step that is not an amendment.
+    fn power(&self, marking: Marking) -> Power {
+        match marking {
+            Marking::Lift | Marking::BeforeUpgrade => Power::Lift,
+            Marking::Unmarked if !self.authors[self.now()].may_approve() => Power::Ordinary,
+            Marking::Unmarked | Marking::Approval => Power::Replace,
+        }
+    }
+
+    /// A lift removes only the withdrawals that its author could see.
+    fn record(&mut self, name: Name, level: Level, power: Power) {
+        if level == Trusted && power == Power::Ordinary {
+            return;
+        }
+        if power == Power::Lift {
             let seen = self.most.status(name);
             let lifted = [Unsupported, Untrusted].into_iter().filter(|it| level < *it && *it <= seen);
-            self.push_all(effect, lifted.map(|it| Withdrawn(name, it)));
-            self.repair(effect, Key::Record(name));
+            self.push_all(Remove, lifted.map(|it| Withdrawn(name, it)));
+            self.repair(Remove, Key::Record(name));
+            self.push(Remove, Junk(name));
+        } else if power == Power::Replace {
+            self.push(Remove, HarmlessJunk(name));
         }
-        self.push(Add, if level == Trusted { Approved(name, actor) } else { Withdrawn(name, level) });
+        // `unsupported` is weaker than junk, so it is ignored unless it replaces that.
+        let may_be_ignored = level == Unsupported && power < Power::Replace && self.most.has(Junk(name));
+        let fact =
+            if level == Trusted { Approved(name, self.authors[self.now()]) } else { Withdrawn(name, level) };
+        self.push_all(Add.certain_if(!may_be_ignored), [fact, Recorded(name)]);
         if level == Untrusted {
             self.push(Add, Reset(name));
         }
     }
 
-    /// If the newest record is already a trusted one, only `--retrust` is certain to lift the withdrawal beneath it.
+    /// It lifts nothing, whoever does it. A build does not look for junk beneath a trusted record.
     fn notarize(&mut self, view: View, before: Before) {
-        let effect = Remove.certain_if(!before.holds_trusted_record);
-        self.record(view.own(), Trusted, Some(effect));
-        self.link(view);
-        if self.most.status(view.own()) > Trusted && !self.authors[self.now()].is_builder() {
-            self.push(effect.certain_if(self.least.status(view.own()) > Trusted), Sealed(view.own()));
-        }
+        self.push(
+            Remove.certain_if(self.most.has(Junk(view.own())) && !before.holds_trusted_record),
+            HarmlessJunk(view.own()),
+        );
+        self.record(view.own(), Trusted, Power::Add);
+        self.describe(view);
     }
 
     /// It also resets damaged alias entries, and drops withdrawn aliases unless it lifts an untrust of the artifact's own record.
     fn retrust(&mut self, view: View) {
         let own = view.own();
-        self.record(own, Trusted, Some(Remove));
-        self.link(view);
-        if self.authors[self.now()].is_builder() {
-            return;
-        }
+        self.record(own, Trusted, Power::Lift);
+        self.describe(view);
         self.push(Remove, Sealed(own));
         self.remove(view, |name| Damaged(Key::Aliases(name)));
         for alias in self.most.aliases(own).into_iter().filter(|alias| !view.names().contains(alias)) {
@@ -172,6 +159,48 @@ impl Model {
                 let is_certain = self.most.status(own) < Untrusted && self.least.status(alias) > Trusted;
                 self.push(Remove.certain_if(is_certain), Alias(own, alias));
             }
+        }
+    }
+
+    /// What an approval states besides its status.
+    fn describe(&mut self, view: View) {
+        self.link(view);
+        if view == View::File {
+            self.push(Add, OtherDigests);
+        }
+    }
+
+    /// It lifts nothing, and keeps what the record that it follows has stated.
+    fn withdraw(&mut self, view: View, level: Level) {
+        self.record(view.own(), level, Power::Add);
+        if view == View::File && self.most.has(OtherDigests) {
+            self.push(MayAdd, OtherDigests);
+        }
+        self.link(view);
+        self.seal(view.own(), Add);
+    }
+
+    /// The first record that a current client writes is preceded by the missing alias entries, which stay if the record is refused.
+    fn index(&mut self, has_succeeded: bool) {
+        if self.most.has(Unindexed) {
+            for image in Name::IMAGES {
+                for alias in self
+                    .most
+                    .aliases(image)
+                    .into_iter()
+                    .filter(|it| self.most.refers_to(*it, image))
+                    .collect::<Vec<_>>()
+                {
+                    let is_certain = has_succeeded
+                        && self.least.refers_to(alias, image)
+                        && !self.most.has(RefersTo(alias, image))
+                        && !self.most.has(Damaged(Key::Aliases(alias)));
+                    self.push(Add.certain_if(is_certain), RefersTo(alias, image));
+                }
+            }
+        }
+        if has_succeeded {
+            self.push(Remove, Unindexed);
         }
     }
 
@@ -196,8 +225,9 @@ impl Model {
     fn migrate(&mut self, effect: Effect) {
         self.push_all(MayAdd, self.most.facts(Fact::is_link));
         for fact in self.most.facts(|_| true) {
-            let (Withdrawn(name, _) | Damaged(Key::Record(name))) = fact else { continue };
-            let damage = self.most.facts(|it| matches!(it, Damaged(Key::Record(_) | Key::Aliases(_))));
+            let (Withdrawn(name, _) | Damaged(Key::Record(name)) | Junk(name)) = fact else { continue };
+            let damage =
+                self.most.facts(|it| matches!(it, Damaged(Key::Record(_) | Key::Aliases(_)) | Junk(_)));
             self.seal(name, effect.certain_if(self.least.has(fact) && damage.is_empty()));
         }
     }
@@ -212,11 +242,13 @@ impl Model {
         self.push(effect.certain_if(self.most.has(Damaged(key))), Damaged(key));
     }
 
-    fn put(&mut self, key: Key, value: Value, lift: Option<Effect>) {
+    fn put(&mut self, key: Key, value: Value, power: Power) {
         match (key, value) {
-            (Key::Record(name), Value::Record(level)) => self.record(name, level, lift),
-            (Key::Aliases(_), Value::EmptyAliases) => lift.into_iter().for_each(|it| self.repair(it, key)),
-            (Key::Record(name), _) => self.push_all(Add, [Damaged(key), Reset(name)]),
+            (Key::Record(name), Value::Record(level)) => self.record(name, level, power),
+            (Key::Aliases(_), Value::EmptyAliases) if power == Power::Lift => self.repair(Remove, key),
+            (Key::Aliases(_), Value::EmptyAliases) => {}
+            (Key::Record(_), _) if power == Power::Ordinary => {}
+            (Key::Record(name), _) => self.push_all(Add, [Junk(name), Reset(name), Recorded(name)]),
             (Key::Attestation(name, _), _) => self.push_all(Add, [Damaged(key), Document(name, key)]),
             _ => self.push(Add, Damaged(key)),
         }
@@ -258,7 +290,7 @@ impl Model {
         self.push_all(MayRemove, self.most.facts(|fact| matches!(fact, Erased(_) | Deleted(_))));
         for fact in self.most.facts(|_| true) {
             match fact {
-                Withdrawn(name, _) | Damaged(Key::Record(name)) => {
+                Withdrawn(name, _) | Damaged(Key::Record(name)) | Junk(name) => {
                     self.push_all(MayAdd, [fact, Sealed(name), Reset(name)])
                 }
                 Sealed(name) if self.least.status(name) == Trusted => self.push(MayRemove, fact),
@@ -281,7 +313,7 @@ impl Model {
     }
 
     fn push(&mut self, effect: Effect, fact: Fact) {
-        let owner = Some(self.now()).filter(|_| !matches!(fact, Sealed(_) | Signed(..)));
+        let owner = Some(self.now()).filter(|_| !matches!(fact, Sealed(_) | Signed(..) | AwaitsAcceptance));
         self.journal.insert(self.now(), owner, effect, fact);
     }
 
@@ -293,9 +325,11 @@ impl Model {
         let mut state = State::default();
         for (step, fact, is_added) in self.journal.read(uncertain) {
             // A record that does not lift a withdrawal is no approval, unless that withdrawal was hidden from its author.
-            let is_strict = uncertain == MayAdd || self.authors[step].is_builder();
+            let is_strict = uncertain == MayAdd || !self.authors[step].may_lift();
             match fact {
                 Approved(name, _) if is_strict && state.status(name) > Trusted => None,
+                HarmlessJunk(name) if state.standing(name) > Trusted => None,
+                HarmlessJunk(name) => state.0.remove(&Junk(name)),
                 _ if is_added => state.0.insert(fact, step),
                 _ => state.0.remove(&fact),
             };

@@ -6,16 +6,14 @@ use super::universe::{Actor, Key, Level, Name, Sbom, View};
 pub(super) enum Operation {
     Notarize(View),
     Retrust(View),
-    /// Notarizes an image under the identity that a copy gave it. Copies that nobody notarizes are checked after every step.
-    Copy(View),
     Attach(View, Vec<Sbom>),
     Attest(Name, Sbom),
     /// `untrust` or `unsupport`.
     Withdraw(View, Level),
-    /// Writes a record without a seal, an alias entry or the mark of an amendment.
-    RecordAsEarlierRelease(View, Level),
-    Put(Key, Value),
-    Amend(Key, Value),
+    /// Replaces a record without writing a seal or an alias entry, as the oldest releases do.
+    PutRecord(View, Level, Marking),
+    Put(Key, Value, Marking),
+    Amend(Key, Value, Marking),
     /// Writes a value with an expiry, and lets it expire.
     Expire(Key, Value),
     Delete(Key),
@@ -25,7 +23,6 @@ pub(super) enum Operation {
     Migrate,
     /// Imports a trusted record from JSON Lines.
     Import(Name),
-    RequireRetrust(bool),
     Seal(Name),
     Unseal(Name),
     /// The key is an `SbomFile` or an `Attestation`.
@@ -41,6 +38,19 @@ pub(super) enum Operation {
     Rotate(Actor),
     /// A Sigstore signer signs an artifact with each of its keys.
     Sign(Actor, Name),
+    /// Restores a cluster that is not hardened. The losses of a restore are the subject of `restore`.
+    Restore,
+    AcceptRestore,
+}
+
+/// How a raw put shows its authority.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Marking {
+    Unmarked,
+    Approval,
+    Lift,
+    /// It has no mark, and a leader of an earlier release accepts it.
+    BeforeUpgrade,
 }
 
 /// The value of a raw write. Under a key of another type, each of them is junk.
@@ -82,19 +92,28 @@ pub(super) struct Execution {
 }
 
 impl Operation {
+    /// Whether it acts on another ledger than that of the records.
+    pub(super) const fn writes_elsewhere(&self) -> bool {
+        matches!(self, Self::Rotate(_) | Self::Sign(..) | Self::Restore | Self::AcceptRestore)
+    }
+
+    /// Whether it is a command that writes a record, and therefore first indexes the ledger.
+    pub(super) const fn indexes(&self) -> bool {
+        matches!(self, Self::Notarize(_) | Self::Retrust(_) | Self::Attach(..) | Self::Withdraw(..))
+    }
+
     /// The key that it is aimed at.
     pub(super) const fn key(&self) -> Option<Key> {
         match *self {
             Self::Notarize(view)
             | Self::Retrust(view)
-            | Self::Copy(view)
             | Self::Attach(view, _)
             | Self::Withdraw(view, _)
-            | Self::RecordAsEarlierRelease(view, _) => Some(Key::Record(view.own())),
+            | Self::PutRecord(view, ..) => Some(Key::Record(view.own())),
             Self::Import(name) | Self::Seal(name) | Self::Unseal(name) => Some(Key::Record(name)),
             Self::Attest(name, sbom) => Some(Key::Attestation(name, sbom)),
-            Self::Put(key, _)
-            | Self::Amend(key, _)
+            Self::Put(key, ..)
+            | Self::Amend(key, ..)
             | Self::Expire(key, _)
             | Self::Delete(key)
             | Self::Erase(key, _) => Some(key),
@@ -108,11 +127,15 @@ impl Operation {
 pub(super) struct Verdicts {
     /// How a gate refuses it for adverse facts.
     pub(super) refusal: Level,
-    /// How plain `authenticate` refuses it, which considers only its records.
+    /// How the records of its own identities refuse it.
     pub(super) withdrawal: Level,
     /// Whether one of its documents, or a value that may have named one, is gone.
     pub(super) is_lost: bool,
     pub(super) has_untrusted_component: bool,
+    /// The length of the shortest chain of SBOMs that leads to a withdrawn component.
+    pub(super) depth: Option<usize>,
+    /// Whether its SBOMs lead back to it.
+    pub(super) contains_itself: bool,
     /// The number of parties that have approved it.
     pub(super) approvals: usize,
 }

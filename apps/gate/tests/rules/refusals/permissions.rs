@@ -1,8 +1,9 @@
 //! The permissions of each role, as `docs/permissions.md` gives them.
 
-use super::model::{Model, State};
-use super::operation::{Before, Operation, Step};
-use super::universe::{Actor, Fact, Key, Level};
+use super::model::Model;
+use super::operation::{Before, Marking, Operation, Step};
+use super::state::State;
+use super::universe::{Actor, Fact, Key, Level, View};
 
 /// Whether a step must succeed or must be denied; `None` if the manual does not say.
 pub(super) fn expected(model: &Model, is_hardened: bool, step: &Step, before: Before) -> Option<bool> {
@@ -14,39 +15,41 @@ pub(super) fn expected(model: &Model, is_hardened: bool, step: &Step, before: Be
 fn permits(state: &State, is_hardened: bool, Step(actor, operation): &Step, before: Before) -> Option<bool> {
     let is_entitled = actor.is_entitled(is_hardened);
     let is_leader = *actor == Actor::Leader;
-    let (is_sealed, status) = match operation.key() {
-        Some(Key::Record(name)) => (state.has(Fact::Sealed(name)), state.status(name)),
+    let (is_sealed, standing) = match operation.key() {
+        Some(Key::Record(name)) => (state.has(Fact::Sealed(name)), state.standing(name)),
         _ => (false, Level::Trusted),
     };
-    let may_seal = is_entitled || is_leader;
-    let may_replace = is_entitled || (is_leader && !is_sealed);
+    let may_seal = actor.may_replace();
+    let may_replace = may_seal && !(is_leader && is_hardened && is_sealed);
     let may_amend = may_seal || (actor.is_builder() && !is_sealed);
-    let needs_retrust = state.has(Fact::RequiresRetrust);
+    let may_record = may_amend && actor.may_approve();
     Some(match *operation {
-        Operation::Notarize(view) | Operation::Copy(view) | Operation::Attach(view, _) => {
-            let is_refused = needs_retrust && state.verdicts(view).withdrawal == Level::Untrusted;
-            match (is_refused, status) {
-                _ if !may_amend => false,
-                (false, Level::Trusted) => true,
+        Operation::Notarize(view) | Operation::Attach(view, _) => {
+            let is_junk = state.has(Fact::Junk(view.own()));
+            match standing {
+                _ if !may_record => false,
+                Level::Trusted if !is_junk && !is_untrusted_elsewhere(state, view) => true,
                 // A build does not look for a withdrawal beneath a trusted record.
                 _ if before.holds_trusted_record => return None,
-                (true, Level::Untrusted) => false,
-                (true, _) => return None,
-                (false, _) => may_replace,
+                Level::Trusted if is_untrusted_elsewhere(state, view) => return None,
+                Level::Trusted => may_replace,
+                _ => false,
             }
         }
-        Operation::Retrust(_) if is_entitled || !may_amend => is_entitled,
-        Operation::Retrust(_) if status > Level::Trusted && !may_replace => false,
+        Operation::Retrust(_) if is_entitled || !may_record => is_entitled,
+        Operation::Retrust(_) if standing > Level::Trusted && !(may_replace && actor.may_lift()) => false,
         // It is denied if there is also an alias to drop, or a seal to remove.
         Operation::Retrust(_) => return None,
-        Operation::Withdraw(_, Level::Unsupported) if status == Level::Untrusted => {
-            may_replace && !needs_retrust
+        Operation::Withdraw(_, Level::Unsupported) if standing == Level::Untrusted => false,
+        Operation::Withdraw(..) => may_seal && may_record,
+        Operation::Seal(_) => may_seal,
+        Operation::Put(.., marking) | Operation::Amend(.., marking) | Operation::PutRecord(.., marking)
+            if !may_mark(*actor, marking) =>
+        {
+            false
         }
-        Operation::Withdraw(..) | Operation::Seal(_) | Operation::RequireRetrust(true) => may_seal,
         Operation::Attest(..) | Operation::Amend(..) | Operation::Import(_) => may_amend,
-        Operation::Put(..) | Operation::RecordAsEarlierRelease(..) => {
-            may_replace || (may_amend && !before.was_written)
-        }
+        Operation::Put(..) | Operation::PutRecord(..) => may_replace || (may_amend && !before.was_written),
         Operation::Expire(..) | Operation::Delete(_) => may_replace,
         Operation::Erase(..) | Operation::Retention => {
             matches!(actor, Actor::Administrator | Actor::Eraser) || (is_leader && !is_hardened)
@@ -54,15 +57,28 @@ fn permits(state: &State, is_hardened: bool, Step(actor, operation): &Step, befo
         // Its seals and alias entries only add, but its mark is privileged.
         Operation::Migrate if !is_entitled && may_amend => return None,
         Operation::Migrate
-        | Operation::RequireRetrust(false)
         | Operation::Unseal(_)
         | Operation::RetractDocument(..)
         | Operation::RetractErased(_)
         | Operation::RetractAuthor(_)
         | Operation::RetractTransactions(_)
-        | Operation::ForgeRetraction
-        | Operation::Rotate(_) => is_entitled,
-        // A gateway logs the signature, whoever submits it.
-        Operation::Sign(..) => true,
+        | Operation::ForgeRetraction => is_entitled,
+        // The signers are sealed, and another key is an approval.
+        Operation::Rotate(_) => is_entitled || *actor == Actor::Client,
+        // A gateway logs a signature, whoever submits it. The test itself restores the cluster.
+        Operation::Sign(..) | Operation::Restore | Operation::AcceptRestore => true,
     })
+}
+
+const fn may_mark(actor: Actor, marking: Marking) -> bool {
+    match marking {
+        Marking::Unmarked | Marking::BeforeUpgrade => true,
+        Marking::Approval => actor.may_approve(),
+        Marking::Lift => actor.may_lift(),
+    }
+}
+
+fn is_untrusted_elsewhere(state: &State, view: View) -> bool {
+    let mut others = state.names(view).into_iter().filter(|name| *name != view.own());
+    state.has_damaged_aliases(view) || others.any(|name| state.status(name) == Level::Untrusted)
 }

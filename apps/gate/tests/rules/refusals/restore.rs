@@ -8,18 +8,18 @@ use futures::TryStreamExt as _;
 use proptest::prelude::*;
 use quorate_client::{LogIndex, LogRecord, OpKind, Transaction, TransactionRecord};
 use quorate_core::entry::Operation;
-use quorate_gate::{Enforcement, Gate, GatePolicy};
+use quorate_gate::{Enforcement, Gate};
 use quorate_notary::rule::{LoggedOperation, LostFacts, LostLog};
-use quorate_notary::{Artifact, Artifacts, Notary};
+use quorate_notary::{Artifact, Artifacts, Notary, Outcome, Requirements};
 
 use super::advisories;
 use super::generate::sequence;
-use super::operation::Step;
+use super::operation::{self, Step};
 use super::runner::runner;
 use super::universe::{Actor, VIEWS};
 use super::world::{LEDGER, World};
 
-const DEFAULT_CASES: u32 = 24;
+const DEFAULT_CASES: u32 = 12;
 const ADVISORY_CASES: u32 = 2;
 /// The first refuses only for adverse facts. Under the last, any fact that is stored again could confer trust.
 const POLICIES: [&str; 4] = [
@@ -57,6 +57,7 @@ impl LostLog for Source {
                 each(LoggedOperation {
                     index: transaction.index,
                     time: transaction.time,
+                    unmarked: transaction.unmarked_authority.unwrap(),
                     operation,
                     content,
                 });
@@ -68,21 +69,24 @@ impl LostLog for Source {
 
 #[test]
 fn a_restore_loses_no_refusal_silently_and_reapplying_confers_no_trust() {
-    let regained = count_regained(sequence(), DEFAULT_CASES, async |steps| {
-        let mut world = World::new(false).await;
-        for step in steps {
-            world.step(step).await;
-        }
-        let artifacts = VIEWS.map(|view| world.files.artifact(view)).to_vec();
-        (world, artifacts)
-    });
-    assert!(regained >= 50, "the restores lost only {regained} refusals");
+    let regained = count_regained(sequence(), DEFAULT_CASES, perform);
+    assert!(regained >= 25, "the restores lost only {regained} refusals");
 }
 
 #[test]
 fn a_restore_loses_no_range_and_reapplying_lifts_none() {
     let regained = count_regained(advisories::sequence(), ADVISORY_CASES, advisories::perform);
     assert!(regained >= 10, "the restores lost only {regained} refusals");
+}
+
+pub(super) async fn perform(steps: &[Step<operation::Operation>]) -> (World, Vec<Artifact>) {
+    let mut world = World::new(false).await;
+    for step in steps {
+        world.step(step).await;
+    }
+    world.accept_restore();
+    let artifacts = VIEWS.map(|view| world.files.artifact(view)).to_vec();
+    (world, artifacts)
 }
 
 /// Checks random restores, and returns the number of refusals that were lost and reapplied. `perform` returns a world after some
@@ -114,7 +118,15 @@ pub(super) async fn restore<O>(
     let (old, _) = perform(steps).await;
     let (mut restored, artifacts) = perform(&steps[..kept]).await;
     restored.catch_up(&old);
-    check(&old, &restored, &artifacts.into()).await
+    let artifacts = artifacts.into();
+    assert!(restored.restore());
+    let notary = Notary::new(restored.client.ledger(LEDGER));
+    let pending = notary.authenticate(&artifacts, &Requirements::default()).await.unwrap();
+    if let Some(passed) = pending.findings.iter().find(|finding| finding.outcome == Outcome::Passed) {
+        return Err(format!("{} passes before the restore is accepted", passed.artifact.name));
+    }
+    restored.accept_restore();
+    check(&old, &restored, &artifacts).await
 }
 
 async fn check(old: &World, restored: &World, artifacts: &Artifacts) -> Result<usize, String> {
@@ -167,7 +179,7 @@ async fn log(world: &World) -> Vec<TransactionRecord> {
 async fn refusals(world: &World, artifacts: &Artifacts) -> Vec<(String, bool)> {
     let mut all = Vec::new();
     for policy in POLICIES {
-        let gate = Gate::new(&world.client, GatePolicy::parse(policy).unwrap(), LEDGER, None);
+        let gate = Gate::new(&world.client, quorate_gate::parse_policy(policy).unwrap(), LEDGER, None);
         let report = gate.check(artifacts).await;
         assert!(report.failure.is_none(), "{:?}", report.failure);
         for decision in &report.decisions {

@@ -69,7 +69,11 @@ pub(super) fn explore<O: Modelled>(
 
 /// Checks one sequence in a hardened cluster.
 pub(super) fn assert_holds<O: Modelled>(steps: &[Step<O>]) {
-    if let Err((number, problem)) = run(true, steps, &mut Coverage::default()) {
+    assert_holds_in(true, steps);
+}
+
+pub(super) fn assert_holds_in<O: Modelled>(is_hardened: bool, steps: &[Step<O>]) {
+    if let Err((number, problem)) = run(is_hardened, steps, &mut Coverage::default()) {
         panic!("after step {number}: {problem}");
     }
 }

@@ -13,6 +13,8 @@ pub(super) enum Name {
     Arm64,
     Arm64Manifest,
     Index,
+    /// An artifact that is known only by its digest.
+    Bundle,
     /// A package that SBOMs list.
     Left,
     /// Another such package.
@@ -31,7 +33,7 @@ pub(super) enum View {
     Bare(Name),
 }
 
-/// An SBOM, and the only package that it lists.
+/// An SBOM, and the only package or artifact that it lists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Sbom(pub(super) Option<Name>);
 
@@ -59,7 +61,11 @@ pub(super) enum Level {
 pub(super) enum Actor {
     Administrator,
     Notary,
+    /// A second principal with the role `notary`.
+    Security,
     Writer,
+    /// Has the roles `builder` and `writer`, like the certificate that `init` makes for clients.
+    Client,
     Builder,
     /// A second principal with the role `builder`.
     Thief,
@@ -81,8 +87,16 @@ pub(super) enum Fact {
     /// A manifest or index refers to this image.
     RefersTo(Name, Name),
     Document(Name, Key),
-    /// The key's value is junk, or is gone.
+    /// A record of the file states its digests under other algorithms.
+    OtherDigests,
+    /// The key's value is gone, or is junk although the key is not that of a record.
     Damaged(Key),
+    /// A principal that may approve has written something else than a record under its key.
+    Junk(Name),
+    /// The same, as a principal sees it that may not lift: it can remove this only where the junk hides no withdrawal.
+    HarmlessJunk(Name),
+    /// Its key has had a value that counts.
+    Recorded(Name),
     /// An earlier value of its record or its alias entry is gone.
     Erased(Name),
     Approved(Name, Actor),
@@ -91,15 +105,18 @@ pub(super) enum Fact {
     Reset(Name),
     Deleted(Name),
     Sealed(Name),
-    RequiresRetrust,
+    /// No write has yet added the alias entries that earlier releases left out.
+    Unindexed,
+    AwaitsAcceptance,
 }
 
-pub(super) const VIEWS: [View; 11] = [
+pub(super) const VIEWS: [View; 12] = [
     View::File,
     View::Amd64InIndex,
     View::Amd64Platform,
     View::Amd64Copy,
     View::Arm64InIndex,
+    View::Bare(Name::Bundle),
     View::Bare(Name::Amd64),
     View::Bare(Name::Amd64Manifest),
     View::Bare(Name::CopiedManifest),
@@ -109,11 +126,13 @@ pub(super) const VIEWS: [View; 11] = [
 ];
 
 /// The parties whose approvals count, for their records and for their Sigstore signatures alike.
-pub(super) const PARTIES: [Actor; 4] = [Actor::Notary, Actor::Writer, Actor::Builder, Actor::Thief];
+pub(super) const PARTIES: [Actor; 5] =
+    [Actor::Notary, Actor::Writer, Actor::Client, Actor::Builder, Actor::Thief];
 /// The parties that have Sigstore keys.
 pub(super) const SIGNERS: [Actor; 2] = [Actor::Notary, Actor::Writer];
 
 impl Name {
+    pub(super) const IMAGES: [Self; 2] = [Self::Amd64, Self::Arm64];
     /// The digests that list images.
     pub(super) const LISTING: [Self; 4] =
         [Self::Amd64Manifest, Self::CopiedManifest, Self::Arm64Manifest, Self::Index];
@@ -176,13 +195,13 @@ impl Fact {
 
     /// Whether only a record or an alias entry holds it, so that it can be erased with that value.
     pub(super) const fn is_stated_by_notarizing(self) -> bool {
-        self.is_link() || matches!(self, Self::Document(_, Key::SbomFile(_)))
+        self.is_link() || matches!(self, Self::Document(_, Key::SbomFile(_)) | Self::OtherDigests)
     }
 
     /// Whether stating it again writes nothing. It may then be retracted with its first author, although others stated it too.
     pub(super) const fn is_written_once(self) -> bool {
         match self {
-            Self::Document(_, Key::Attestation(..)) | Self::RequiresRetrust => true,
+            Self::Document(_, Key::Attestation(..)) | Self::OtherDigests | Self::Unindexed => true,
             Self::Damaged(key) => key.document().is_some(),
             _ => self.is_link(),
         }
@@ -190,10 +209,12 @@ impl Fact {
 }
 
 impl Actor {
-    pub(super) const ALL: [Self; 11] = [
+    pub(super) const ALL: [Self; 13] = [
         Self::Administrator,
         Self::Notary,
+        Self::Security,
         Self::Writer,
+        Self::Client,
         Self::Builder,
         Self::Thief,
         Self::Eraser,
@@ -208,12 +229,23 @@ impl Actor {
         matches!(self, Self::Builder | Self::Thief)
     }
 
+    /// Whether its roles let it confer trust.
+    pub(super) const fn may_approve(self) -> bool {
+        self.may_lift() || self.is_builder() || matches!(self, Self::Client)
+    }
+
+    /// Whether its roles let it lift. A hardened cluster may also require a signature.
+    pub(super) const fn may_lift(self) -> bool {
+        matches!(self, Self::Administrator | Self::Notary | Self::Security | Self::Leader)
+    }
+
+    /// Whether its roles let it replace and delete values. A hardened cluster may also require a signature.
+    pub(super) const fn may_replace(self) -> bool {
+        self.may_lift() || matches!(self, Self::Writer | Self::Client)
+    }
+
     /// Whether it may lift any refusal.
     pub(super) const fn is_entitled(self, is_hardened: bool) -> bool {
-        match self {
-            Self::Administrator | Self::Notary | Self::Writer => true,
-            Self::Leader => !is_hardened,
-            _ => false,
-        }
+        self.may_lift() && !(is_hardened && matches!(self, Self::Leader))
     }
 }

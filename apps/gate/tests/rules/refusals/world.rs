@@ -10,14 +10,14 @@ use base64::engine::general_purpose::STANDARD;
 use futures::TryStreamExt as _;
 use quorate_admin::retention::{self, Selection};
 use quorate_client::{
-    Client, HistoryEntry, Ledger, LogIndex, LogRecord, Micros, OpKind, PutOptions, ReadOptions, Transaction,
+    Client, HistoryEntry, Ledger, LogIndex, LogRecord, Mark, Micros, OpKind, PutOptions, ReadOptions,
+    Transaction,
 };
-use quorate_core::access::Role;
 use quorate_import::table::{self, Wrapper, WriteMode};
 use quorate_import::{Source, import};
 use quorate_keys::registry::{EVENT, RETRACTIONS};
 use quorate_memory::MemoryCluster;
-use quorate_notary::{Claim, NotarizeOptions, Notary, Retractable, RetrustPolicy, Verdict};
+use quorate_notary::{Claim, NotarizeOptions, Notary, Retractable, Verdict};
 use quorate_sigstore::{
     Attestations, Document, Log, PublicKey, Rule, SecretKey, Sequencer, Setup, Submission,
 };
@@ -26,7 +26,7 @@ use rcgen::{KeyPair, PublicKeyData as _, SigningKey as _};
 use serde_json::json;
 
 use super::content::{Files, record};
-use super::operation::{Age, Before, Execution, Operation, Step, Value};
+use super::operation::{Age, Before, Execution, Marking, Operation, Step, Value};
 use super::universe::{Actor, Key, Level, Name, SIGNERS, Sbom, View};
 
 pub(super) const LEDGER: &str = "default";
@@ -40,6 +40,8 @@ pub(super) struct World {
     /// The client that observes. It writes nothing.
     pub(super) client: Client,
     cluster: MemoryCluster,
+    is_hardened: bool,
+    awaits_acceptance: bool,
     pub(super) clients: BTreeMap<Actor, Client>,
     sequencer: Sequencer,
     signing_keys: Vec<(Actor, KeyPair)>,
@@ -53,8 +55,7 @@ pub(super) struct World {
 impl World {
     pub(super) async fn new(is_hardened: bool) -> Self {
         let cluster = MemoryCluster::new();
-        let connect = |actor: Actor| cluster.builder_as(&actor.principal()).timeout(TIMEOUT).build().unwrap();
-        let clients = BTreeMap::from(Actor::ALL.map(|actor| (actor, connect(actor))));
+        let clients = BTreeMap::from(Actor::ALL.map(|actor| (actor, connect(&cluster, actor))));
         let files = Files::new();
         let directory = files.0.path().join("log");
         let setup = Setup { url: "https://log.example".to_owned(), directory, ..Setup::default() };
@@ -65,10 +66,8 @@ impl World {
         };
         log.change_signers(register).await.unwrap();
         let log_key = SecretKey::from_pem(&fs::read(setup.directory.join(Setup::KEY)).unwrap()).unwrap();
-        for actor in Actor::ALL.into_iter().filter(|actor| *actor != Actor::Leader) {
-            let role =
-                if actor.is_builder() { "builder".to_owned() } else { format!("{actor:?}").to_lowercase() };
-            cluster.grant(&actor.principal(), Role::named(&role).unwrap());
+        for actor in Actor::ALL {
+            actor.roles().into_iter().for_each(|role| cluster.grant(&actor.principal(), role));
         }
         cluster.close();
         if is_hardened {
@@ -78,6 +77,8 @@ impl World {
             files,
             client: clients[&Actor::Reader].clone(),
             cluster,
+            is_hardened,
+            awaits_acceptance: false,
             clients,
             sequencer: Sequencer::start(log, log_key).unwrap(),
             signing_keys,
@@ -128,18 +129,21 @@ impl World {
         let notary = Notary::new(ledger.clone());
         let plain = PutOptions::new();
         Some(match *operation {
-            Operation::Notarize(view) | Operation::Copy(view) => {
-                self.notarize(&notary, view, false, &[]).await
-            }
+            Operation::Notarize(view) => self.notarize(&notary, view, false, &[]).await,
             Operation::Retrust(view) => self.notarize(&notary, view, true, &[]).await,
             Operation::Attach(view, ref sboms) => self.notarize(&notary, view, false, sboms).await,
             Operation::Attest(name, sbom) => attest(ledger, Key::Attestation(name, sbom)).await,
             Operation::Withdraw(view, level) => self.withdraw(&notary, view, level).await,
-            Operation::RecordAsEarlierRelease(view, level) => {
-                put(&ledger, Key::Record(view.own()), record(&self.files.artifact(view), level), plain).await
+            Operation::PutRecord(view, level, marking) => {
+                let value = record(&self.files.artifact(view), level);
+                self.put(&ledger, Key::Record(view.own()), value, plain, marking).await
             }
-            Operation::Put(key, value) => put(&ledger, key, value.bytes(key), plain).await,
-            Operation::Amend(key, value) => put(&ledger, key, value.bytes(key), plain.amendment()).await,
+            Operation::Put(key, value, marking) => {
+                self.put(&ledger, key, value.bytes(key), plain, marking).await
+            }
+            Operation::Amend(key, value, marking) => {
+                self.put(&ledger, key, value.bytes(key), plain.amendment(), marking).await
+            }
             Operation::Expire(key, value) => self.expire(&ledger, key, value).await,
             Operation::Delete(_) if !before.has_value => return None,
             Operation::Delete(key) => commit(&ledger, Transaction::new().delete(key.in_ledger())).await,
@@ -150,21 +154,9 @@ impl World {
             Operation::Retention => self.retention(&ledger).await,
             Operation::Migrate => notary.migrate(false).await.map(drop).map_err(Into::into),
             Operation::Import(name) => self.import(&client, name).await?,
-            Operation::RequireRetrust(is_on) => {
-                let policy = if is_on { RetrustPolicy::Explicit } else { RetrustPolicy::Warn };
-                notary.set_retrust_policy(policy).await.map_err(Into::into)
-            }
             Operation::Seal(_) | Operation::Unseal(_) if !before.was_written => return None,
             Operation::Seal(name) => commit(&ledger, Transaction::new().seal(name.artifact().key())).await,
-            Operation::Unseal(name) => {
-                let key = name.artifact().key();
-                ledger
-                    .get(quorate_core::seal::seal_key(key.as_bytes()), ReadOptions::new())
-                    .await
-                    .unwrap()
-                    .value?;
-                commit(&ledger, Transaction::new().unseal(key)).await
-            }
+            Operation::Unseal(name) => unseal(&ledger, name).await?,
             Operation::RetractDocument(view, key) => {
                 let documents =
                     Retractable::Documents(self.files.artifact(view), vec![key.document_digest()]);
@@ -189,7 +181,43 @@ impl World {
             }
             Operation::Rotate(party) => self.rotate(&client, party).await,
             Operation::Sign(party, name) => self.sign(party, name).await,
+            Operation::Restore => self.restore().then_some(Ok(()))?,
+            Operation::AcceptRestore => self.accept_restore().then_some(Ok(()))?,
         })
+    }
+
+    /// Returns whether that was possible. A restored cluster has a new identity, so the observer gets a new client.
+    pub(super) fn restore(&mut self) -> bool {
+        if self.is_hardened || std::mem::replace(&mut self.awaits_acceptance, true) {
+            return false;
+        }
+        self.cluster.mark_restore_pending();
+        self.client = connect(&self.cluster, Actor::Reader);
+        true
+    }
+
+    /// Returns whether there was a restore to accept.
+    pub(super) fn accept_restore(&mut self) -> bool {
+        std::mem::take(&mut self.awaits_acceptance).then(|| self.cluster.mark_restored()).is_some()
+    }
+
+    async fn put(
+        &self,
+        ledger: &Ledger,
+        key: Key,
+        value: Vec<u8>,
+        options: PutOptions,
+        marking: Marking,
+    ) -> Attempt {
+        let options = match marking {
+            Marking::Approval => options.mark(Mark::Approval),
+            Marking::Lift => options.mark(Mark::Lift),
+            Marking::Unmarked | Marking::BeforeUpgrade => options,
+        };
+        self.cluster.set_before_upgrade(marking == Marking::BeforeUpgrade);
+        let result = commit(ledger, Transaction::new().put_reserved(key.in_ledger(), value, options)).await;
+        self.cluster.set_before_upgrade(false);
+        result
     }
 
     async fn before(&self, operation: &Operation) -> Before {
@@ -264,7 +292,8 @@ impl World {
             ledger.get(key.in_ledger(), ReadOptions::new()).await?.value.filter(|_| key.document().is_some());
         let bytes = current.map_or_else(|| value.bytes(key), |current| current.value.to_vec());
         let lifetime = Duration::from_secs(10);
-        put(ledger, key, bytes, PutOptions::new().expires_at(self.after(lifetime))).await?;
+        self.put(ledger, key, bytes, PutOptions::new().expires_at(self.after(lifetime)), Marking::Unmarked)
+            .await?;
         self.advance(lifetime);
         Ok(())
     }
@@ -317,6 +346,10 @@ impl World {
     }
 }
 
+fn connect(cluster: &MemoryCluster, actor: Actor) -> Client {
+    cluster.builder_as(&actor.principal()).timeout(TIMEOUT).build().unwrap()
+}
+
 fn rule(key: &KeyPair) -> Rule {
     Rule::key(&PublicKey::from_der(&key.subject_public_key_info()).unwrap())
 }
@@ -326,8 +359,11 @@ pub(super) async fn commit(ledger: &Ledger, transaction: Transaction) -> Attempt
     Ok(())
 }
 
-async fn put(ledger: &Ledger, key: Key, value: Vec<u8>, options: PutOptions) -> Attempt {
-    commit(ledger, Transaction::new().put_reserved(key.in_ledger(), value, options)).await
+/// Returns `None` if there is no seal.
+async fn unseal(ledger: &Ledger, name: Name) -> Option<Attempt> {
+    let key = name.artifact().key();
+    ledger.get(quorate_core::seal::seal_key(key.as_bytes()), ReadOptions::new()).await.unwrap().value?;
+    Some(commit(ledger, Transaction::new().unseal(key)).await)
 }
 
 async fn attest(ledger: Ledger, key: Key) -> Attempt {

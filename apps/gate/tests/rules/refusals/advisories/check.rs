@@ -4,14 +4,15 @@ use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::time::Duration;
 
-use quorate_gate::{Gate, GatePolicy};
-use quorate_notary::{Notary, Outcome, Requirements};
+use quorate_gate::Gate;
+use quorate_notary::{Notary, Outcome};
 
 use super::effects::{Expectation, Treatment};
 use super::generate::sequence;
 use super::model::{Model, State};
 use super::universe::{Key, Operation, Range, Subject};
 use super::world::{Execution, Scene};
+use crate::refusals::agreement;
 use crate::refusals::check::refusal;
 use crate::refusals::operation::Step;
 use crate::refusals::runner::{Coverage, Modelled, explore};
@@ -21,7 +22,7 @@ use crate::refusals::world::LEDGER;
 const DEFAULT_CASES: u32 = 4;
 /// A run with this many sequences must meet every situation that is counted. For shorter runs, `regressions` has the rare ones.
 const COMPLETE_CASES: usize = 100;
-/// Its sequences find every fault that `make planted-app-bugs` plants for this test. Check that after changing the generator.
+/// With `regressions`, its sequences must find the faults of `make planted-app-bugs`. Check that after changing the generator.
 const DEFAULT_SEED: u64 = 3;
 
 /// One sequence in progress.
@@ -41,6 +42,8 @@ fn a_range_stays_until_an_entitled_principal_lifts_it_or_grants_an_exception() {
         ("admissions", 100),
         ("refusals of a package", 100),
         ("refusals for a component", 100),
+        ("refusals of a package file", 20),
+        ("refusals for a nested component", 20),
         ("admissions through an exception", 3),
         ("imports that lift", 2),
     ]);
@@ -66,7 +69,9 @@ impl Modelled for Operation {
         for (number, step) in steps.iter().enumerate() {
             run.step(step).await.map_err(|problem| (number, problem))?;
         }
-        Ok(())
+        let known = Subject::ALL.into_iter().filter(|it| it.own() == *it).map(Subject::bare).collect();
+        let listed = agreement::compare_list(&run.scene.world.client, known).await;
+        listed.map(drop).map_err(|problem| (steps.len() - 1, problem))
     }
 }
 
@@ -158,6 +163,9 @@ impl Run<'_> {
             self.coverage.count("refusals of a package", verdicts.withdrawal > Level::Trusted);
             self.coverage.count("refusals for a component", verdicts.components > Level::Trusted);
             self.coverage.count("refusals as unsupported", verdicts.refusal() == Level::Unsupported);
+            self.coverage.count("refusals of a package file", subject == Subject::Archive && !is_admitted);
+            self.coverage
+                .count("refusals for a nested component", subject == Subject::Bundle && !is_admitted);
             self.coverage.count("refusals for a stored alias", subject == Subject::Tarball && !is_admitted);
             self.coverage
                 .count("refusals for an unreadable value", subject == Subject::Namesake && !is_admitted);
@@ -168,22 +176,26 @@ impl Run<'_> {
     }
 
     async fn check_authentication(&self, state: &State) -> Result<(), String> {
-        let subjects =
-            [Subject::Old, Subject::Middle, Subject::Incomparable, Subject::Tarball, Subject::Image];
+        let subjects = [
+            Subject::Old,
+            Subject::Middle,
+            Subject::Incomparable,
+            Subject::Archive,
+            Subject::Tarball,
+            Subject::Image,
+            Subject::Bundle,
+        ];
         let subject = subjects[self.model.authors.len() % subjects.len()];
-        let artifacts = self.scene.artifacts(&[subject]).into();
-        let authentication = self.notary().authenticate(&artifacts, &Requirements::default()).await;
-        let finding =
-            authentication.map_err(|error| format!("authenticate failed: {error}"))?.findings.remove(0);
+        let finding = agreement::authenticate(&self.scene.world.client, self.scene.artifact(subject)).await?;
         let verdicts = state.verdicts(subject);
-        let withdrawal = match finding.outcome {
+        let refusal = match finding.outcome {
             Outcome::Untrusted => Level::Untrusted,
             Outcome::Unsupported => Level::Unsupported,
             // The lack of a record is reported before a lack of support.
-            Outcome::Unknown => verdicts.withdrawal.min(Level::Unsupported),
+            Outcome::Unknown => verdicts.refusal().min(Level::Unsupported),
             Outcome::Passed => Level::Trusted,
         };
-        expect(&format!("the authentication of {subject:?}"), withdrawal, verdicts.withdrawal)?;
+        expect(&format!("the authentication of {subject:?}"), refusal, verdicts.refusal())?;
         let reports = finding.concerns.iter().any(|concern| concern.component.is_some());
         let what = format!("the report of an untrusted component of {subject:?}");
         expect(&what, reports, verdicts.components == Level::Untrusted)
@@ -246,7 +258,7 @@ impl Run<'_> {
 }
 
 fn gate(scene: &Scene) -> Gate {
-    Gate::new(&scene.world.client, GatePolicy::parse("unknown = 'allow'").unwrap(), LEDGER, None)
+    Gate::new(&scene.world.client, quorate_gate::parse_policy("unknown = 'allow'").unwrap(), LEDGER, None)
 }
 
 fn check_permission(execution: &Execution, is_permitted: Option<bool>) -> Result<(), String> {

@@ -1,15 +1,26 @@
 //! Gives the symbols their real names, keys and values, and decodes them again, by the format in `docs/verdicts.md`.
 
+use std::sync::LazyLock;
+
 use quorate_core::hash::sha256;
-use quorate_keys::registry::{ADVISORY, EXCEPTION, EXPLICIT_RETRUST, RANGE};
+use quorate_keys::registry::{ADVISORY, EXCEPTION, RANGE};
 use quorate_notary::rule::Slot;
 use quorate_notary::{Artifact, PackageRange};
 use serde_json::{Value as Json, json};
 
 use super::model::{Content, Lifts};
 use super::universe::{Family, Id, Key, Range, Span, Subject, Value};
-use crate::refusals::content::Files;
 use crate::refusals::universe::{Level, Name, View};
+
+/// The contents of `Subject::Archive`.
+pub(super) static ARCHIVE: LazyLock<Vec<u8>> = LazyLock::new(|| {
+    let manifest = br#"{"name": "left", "version": "1.5.0"}"#;
+    let mut header = tar::Header::new_ustar();
+    header.set_size(manifest.len() as u64);
+    let mut archive = tar::Builder::new(Vec::new());
+    archive.append_data(&mut header, "package/package.json", &manifest[..]).unwrap();
+    archive.into_inner().unwrap()
+});
 
 /// The ids of the advisories.
 #[derive(Debug, Default)]
@@ -25,16 +36,13 @@ impl Subject {
             Self::Old => View::Bare(Name::Left),
             Self::Right => View::Bare(Name::Right),
             Self::File => View::File,
+            Self::Bundle => View::Bare(Name::Bundle),
             Self::Image => View::Amd64InIndex,
             Self::Copy => View::Amd64Copy,
             Self::Sibling => View::Arm64InIndex,
             Self::Index => View::Bare(Name::Index),
             _ => return None,
         })
-    }
-
-    pub(super) fn artifact(self, files: &Files) -> Artifact {
-        self.view().map_or_else(|| self.bare(), |view| files.artifact(view))
     }
 
     /// Its digest or package URL alone.
@@ -44,10 +52,10 @@ impl Subject {
             Self::New => "pkg:npm/left@2.0.0",
             Self::Incomparable => "pkg:npm/left@latest",
             Self::Namesake => "pkg:npm/%40other/left@1.0.0",
-            Self::Tarball => return Artifact::from_hash(sha256(&[b"left.tgz"])),
+            Self::Tarball | Self::Archive => return Artifact::from_hash(sha256(&[&ARCHIVE])),
             _ => return self.view().unwrap().own().artifact(),
         };
-        Artifact::identify(url).unwrap()
+        quorate_notary::identify(url).unwrap()
     }
 }
 
@@ -64,7 +72,7 @@ impl Span {
 
     pub(super) fn typed(self) -> Artifact {
         let (package, versions, _) = self.text();
-        Artifact::identify(format!("{package}@{versions}")).unwrap()
+        quorate_notary::identify(format!("{package}@{versions}")).unwrap()
     }
 
     pub(super) fn range(self) -> PackageRange {
@@ -100,13 +108,13 @@ impl Ids {
             Key::Advisory(id) => ADVISORY.key(hash(id)?.to_string()),
             Key::Exception(holder, id) => EXCEPTION.key(format!("{}/{}", holder.bare().sha256, hash(id)?)),
             Key::Record(subject) => Slot::Record(subject.bare().sha256).key(),
-            Key::Setting => EXPLICIT_RETRUST.root(),
+            Key::StoredPackage => Slot::aliases_of(&Subject::Tarball.bare().identity()).key(),
         })
     }
 
     /// Returns `None` for a key that the model ignores.
     pub(super) fn key(&self, written: &[u8]) -> Option<Key> {
-        let mut keys = vec![Key::Ranges(Family::Left), Key::Ranges(Family::Right), Key::Setting];
+        let mut keys = vec![Key::Ranges(Family::Left), Key::Ranges(Family::Right), Key::StoredPackage];
         keys.extend(Id::ALL.map(Key::Advisory));
         keys.extend(Subject::ALL.map(Key::Record));
         if written.starts_with(EXCEPTION.prefix().as_bytes()) {
@@ -140,10 +148,13 @@ impl Ids {
 
     /// Returns `None` if the value is unreadable.
     pub(super) fn decode(&self, key: Key, value: &[u8]) -> Option<Content> {
-        if matches!(key, Key::Record(_) | Key::Setting) {
+        if matches!(key, Key::Record(_)) {
             return Some(Content::Present);
         }
         let json: Json = serde_json::from_slice(value).ok()?;
+        if key == Key::StoredPackage {
+            return Some(if json["known_as"] == json!([]) { Content::Delete } else { Content::Present });
+        }
         let (Key::Advisory(id) | Key::Exception(_, id)) = key else {
             let ranges = json.as_array()?.iter().map(|range| self.decode_range(range));
             return ranges.collect::<Option<_>>().map(Content::Ranges);

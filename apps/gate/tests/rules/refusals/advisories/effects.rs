@@ -1,7 +1,5 @@
 //! Who may perform each operation, and what must be in force afterwards.
 
-use std::collections::BTreeSet;
-
 use super::model::{Content, Lifts, Model, State, Write};
 use super::universe::{Family, Id, Key, Operation, Range, Report, Subject};
 use crate::refusals::universe::{Actor, Level};
@@ -30,35 +28,29 @@ impl Expectation {
     pub(super) fn new(model: &Model, is_hardened: bool, actor: Actor, operation: &Operation) -> Self {
         let before = model.state();
         let is_entitled = actor.is_entitled(is_hardened);
-        let is_explicit = model.last(Key::Setting).is_some_and(|write| write.content != Content::Delete);
         let treatments = match operation {
             Operation::Import { reports, retrust } => {
-                let may_lift = is_entitled && (*retrust || !is_explicit);
+                let may_lift = is_entitled && *retrust;
                 reports.iter().map(|report| treatments(model, report, may_lift)).collect()
             }
             _ => Vec::new(),
         };
-        let may_replace = is_entitled || actor == Actor::Leader;
+        let may_replace = actor.may_replace();
         let may_add = may_replace || actor.is_builder();
-        let is_untrusted = |subject| {
-            let presented = if subject == Subject::Tarball { Subject::Middle } else { subject };
-            State { exceptions: BTreeSet::new(), ..before.clone() }.verdicts(presented).withdrawal
-                == Level::Untrusted
-        };
         let is_permitted = match *operation {
-            // The manual does not say whether a range requires `--retrust`.
-            Operation::Notarize(it) if may_add && is_explicit && is_untrusted(it) => None,
+            // A range does not prevent a record, but the manual does not say whether an unreadable one does.
+            Operation::Notarize(_) if actor.may_approve() && !before.damaged.is_empty() => None,
+            Operation::Notarize(_) => Some(actor.may_approve()),
+            Operation::UntrustExactly => Some(may_replace && actor.may_approve()),
             Operation::Exempt(holder, id, _) if is_entitled && !before.is_covered(holder, id) => None,
-            Operation::Notarize(_) | Operation::Import { .. } => Some(may_add),
+            Operation::Import { .. } | Operation::Type(..) => Some(may_add),
             Operation::Amend(Key::Ranges(_), _) => Some(may_add),
             Operation::Put(key @ Key::Ranges(_), _) => {
                 Some(may_replace || (may_add && model.last(key).is_none()))
             }
-            Operation::PutExpiring(Key::Ranges(_), _)
-            | Operation::Delete(Key::Ranges(_))
-            | Operation::UntrustExactly
-            | Operation::Type(..)
-            | Operation::RequireRetrust(true) => Some(may_replace),
+            Operation::PutExpiring(Key::Ranges(_), _) | Operation::Delete(Key::Ranges(_)) => {
+                Some(may_replace)
+            }
             Operation::Erase(..) | Operation::Retention => Some(
                 matches!(actor, Actor::Administrator | Actor::Eraser)
                     || (actor == Actor::Leader && !is_hardened),
@@ -71,7 +63,6 @@ impl Expectation {
             | Operation::Amend(..)
             | Operation::PutExpiring(..)
             | Operation::Delete(_)
-            | Operation::RequireRetrust(false)
             | Operation::RetractErased(_)
             | Operation::RetractAuthor(_)
             | Operation::RetractTransactions(_) => Some(is_entitled),
@@ -90,7 +81,10 @@ impl Expectation {
             | Operation::PutExpiring(..)
             | Operation::Delete(_)
             | Operation::Erase(..) => return Ok(()),
-            Operation::Notarize(subject) => drop(expected.recorded.insert(subject.own())),
+            Operation::Notarize(subject) => {
+                expected.recorded.insert(subject.own());
+                expected.has_stored_package |= subject == Subject::Archive;
+            }
             Operation::UntrustExactly => drop(expected.recorded.insert(Subject::Right)),
             Operation::Type(id, span, level) => {
                 expected.ranges.insert(Range { id, span, level, modified: None });
@@ -115,8 +109,7 @@ impl Expectation {
             | Operation::RetractAuthor(_)
             | Operation::RetractTransactions(_)
             | Operation::Wait
-            | Operation::Retention
-            | Operation::RequireRetrust(_) => {}
+            | Operation::Retention => {}
         }
         if after == expected {
             Ok(())

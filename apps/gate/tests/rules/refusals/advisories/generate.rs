@@ -11,10 +11,10 @@ use crate::refusals::operation::{Age, Step};
 use crate::refusals::universe::{Actor, Level};
 
 const MAX_STEPS: usize = 36;
-/// The first steps record the images. They are never retracted, because the other model covers their links.
-const FIXED_STEPS: usize = 2;
+/// The first steps record the images and the bundle. They are never retracted, because the other model covers their links.
+const FIXED_STEPS: usize = 3;
 const IDS: [Id; 3] = [Id::First, Id::First, Id::Second];
-const HOLDERS: [Subject; 8] = [
+const HOLDERS: [Subject; 9] = [
     Subject::Image,
     Subject::Image,
     Subject::Sibling,
@@ -22,7 +22,8 @@ const HOLDERS: [Subject; 8] = [
     Subject::Index,
     Subject::File,
     Subject::Old,
-    Subject::Tarball,
+    Subject::Archive,
+    Subject::Bundle,
 ];
 
 /// A sequence starts with a range that covers the shared SBOM, so that exceptions can be granted.
@@ -38,6 +39,7 @@ pub(crate) fn sequence() -> impl Strategy<Value = Vec<Step<Operation>>> {
         let mut steps = vec![
             Step(Actor::Builder, Operation::Notarize(Subject::Image)),
             Step(Actor::Builder, Operation::Notarize(Subject::Sibling)),
+            Step(Actor::Client, Operation::Notarize(Subject::Bundle)),
             Step(Actor::Notary, Operation::Import { reports: vec![first], retrust: false }),
         ];
         for (mut operation, choice, follows) in drafts {
@@ -52,7 +54,7 @@ fn operation() -> impl Strategy<Value = Operation> {
     let id = || select(&IDS[..]);
     let holder = || select(&HOLDERS[..]);
     let recorded =
-        select(&[Subject::File, Subject::Tarball, Subject::Tarball, Subject::Middle, Subject::Old][..]);
+        select(&[Subject::File, Subject::Archive, Subject::Archive, Subject::Middle, Subject::Old][..]);
     let level = select(&[Level::Unsupported, Level::Untrusted][..]);
     let lifetime = select(&[Lifetime::Short, Lifetime::Short, Lifetime::Long][..]);
     let age = select(&[Age::Oldest, Age::Newest][..]);
@@ -65,7 +67,7 @@ fn operation() -> impl Strategy<Value = Operation> {
         1 => Just(Operation::UntrustExactly),
         7 => (id(), select(&Span::ALL[..]), level).prop_map(|(id, span, level)| Operation::Type(id, span, level)),
         1 => Just(Operation::Type(Id::Generated, Span::Wide, Level::Untrusted)),
-        22 => (reports, any::<bool>()).prop_map(|(reports, retrust)| Operation::Import { reports, retrust }),
+        22 => (reports, prop::bool::weighted(0.7)).prop_map(|(reports, retrust)| Operation::Import { reports, retrust }),
         7 => id().prop_map(Operation::Withdraw),
         12 => (holder(), id(), lifetime).prop_map(|(holder, id, lifetime)| Operation::Exempt(holder, id, lifetime)),
         3 => (holder(), id()).prop_map(|(holder, id)| Operation::EndException(holder, id)),
@@ -76,7 +78,6 @@ fn operation() -> impl Strategy<Value = Operation> {
         5 => key().prop_map(Operation::Delete),
         5 => (key(), age).prop_map(|(key, age)| Operation::Erase(key, age)),
         1 => Just(Operation::Retention),
-        3 => prop::bool::weighted(0.7).prop_map(Operation::RequireRetrust),
         4 => select(&[Family::Left, Family::Left, Family::Right][..]).prop_map(Operation::RetractErased),
         6 => (0..6usize).prop_map(Operation::RetractAuthor),
         6 => (0..3usize).prop_map(Operation::RetractTransactions),
@@ -204,15 +205,15 @@ fn written_keys(operation: &Operation) -> Vec<Key> {
     }
 }
 
-/// Any principal may try any operation, but most attempts are by one that is likely to succeed, or by a thief.
+/// Any principal may try any operation, but most attempts are by one that is likely to succeed, or by one that must not lift.
 fn actor(operation: &Operation, choice: usize) -> Actor {
     let likely: &[Actor] = match operation {
         _ if choice >= 92 => &Actor::ALL,
-        _ if choice >= 72 => &[Actor::Thief, Actor::Leader],
+        _ if choice >= 72 => &[Actor::Thief, Actor::Leader, Actor::Writer, Actor::Client],
         Operation::Erase(..) | Operation::Retention => &[Actor::Eraser, Actor::Administrator],
         Operation::Amend(..) => &[Actor::Thief, Actor::Thief, Actor::Leader, Actor::Writer],
         Operation::Notarize(_) => &[Actor::Builder, Actor::Notary],
-        _ => &[Actor::Administrator, Actor::Notary, Actor::Writer],
+        _ => &[Actor::Administrator, Actor::Notary, Actor::Security],
     };
     likely[choice % likely.len()]
 }

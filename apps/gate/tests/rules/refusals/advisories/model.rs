@@ -25,7 +25,7 @@ pub(super) enum Content {
         modified: Option<u64>,
         spans: Vec<Span>,
     },
-    /// An exception, a record or the setting.
+    /// An exception, a record or a stored alias.
     Present,
     /// It cannot be parsed, or was erased. This has the step that caused that.
     Unreadable(usize),
@@ -59,6 +59,8 @@ pub(super) struct State {
     pub(super) exceptions: BTreeSet<(Subject, Id)>,
     /// The artifacts whose SBOMs and aliases count. For `Subject::Right`, a record is an untrust.
     pub(super) recorded: BTreeSet<Subject>,
+    /// Whether the ledger knows which package the archive is. Like any stored alias, that belongs to the write that added it.
+    pub(super) has_stored_package: bool,
 }
 
 /// How firmly an artifact is refused.
@@ -66,7 +68,7 @@ pub(super) struct State {
 pub(super) struct Verdicts {
     /// For its own identities.
     pub(super) withdrawal: Level,
-    /// For its components.
+    /// For its components at every depth.
     pub(super) components: Level,
 }
 
@@ -88,6 +90,7 @@ impl Model {
                     state.exceptions.insert((holder, id));
                 }
                 (Key::Record(subject), Content::Present) => drop(state.recorded.insert(subject)),
+                (Key::StoredPackage, Content::Present) => state.has_stored_package = true,
                 _ => {}
             }
         }
@@ -140,8 +143,11 @@ impl Range {
 impl State {
     pub(super) fn verdicts(&self, subject: Subject) -> Verdicts {
         let digests = subject.digests();
-        // A component has the exceptions of its container, and not its own.
-        let levels = self.components(subject).into_iter().map(|it| self.level(it, &digests));
+        // A component has the exceptions of the artifact and of the component that lists it, but not its own.
+        let levels = self
+            .components(subject)
+            .into_iter()
+            .map(|(container, component)| self.level(component, &[&digests[..], &[container]].concat()));
         Verdicts {
             withdrawal: self.level(self.package(subject), &digests),
             components: levels.max().unwrap_or(Level::Trusted),
@@ -150,7 +156,8 @@ impl State {
 
     /// Whether an advisory covers an artifact or one of its components, even if there is an exception.
     pub(super) fn is_covered(&self, subject: Subject, id: Id) -> bool {
-        let packages = [self.components(subject), vec![self.package(subject)]].concat();
+        let components = self.components(subject).into_iter().map(|(_, component)| component);
+        let packages: Vec<_> = components.chain([self.package(subject)]).collect();
         self.ranges_of(id).iter().any(|range| packages.iter().any(|it| range.span.covered().contains(it)))
     }
 
@@ -158,16 +165,24 @@ impl State {
         self.ranges.iter().filter(|range| range.id == id).copied().collect()
     }
 
-    /// The package that is a stored alias of the subject, or else the subject itself.
+    /// The package that the subject names in its metadata or has as a stored alias, or else the subject itself.
     fn package(&self, subject: Subject) -> Subject {
-        if subject == Subject::Tarball && self.recorded.contains(&subject) {
-            Subject::Middle
-        } else {
-            subject
-        }
+        let is_package =
+            subject == Subject::Archive || (subject == Subject::Tarball && self.has_stored_package);
+        if is_package { Subject::Middle } else { subject }
     }
 
-    fn components(&self, subject: Subject) -> Vec<Subject> {
+    /// The components at every depth, each after the artifact that lists it.
+    fn components(&self, subject: Subject) -> BTreeSet<(Subject, Subject)> {
+        let mut found = BTreeSet::new();
+        let mut containers = vec![subject.own()];
+        while let Some(container) = containers.pop() {
+            containers.extend(self.listed(container).into_iter().filter(|it| found.insert((container, *it))));
+        }
+        found
+    }
+
+    fn listed(&self, subject: Subject) -> Vec<Subject> {
         let owners = if subject == Subject::Index {
             vec![Subject::Image, Subject::Sibling]
         } else {

@@ -18,9 +18,14 @@ pub(crate) enum Subject {
     Namesake,
     /// `right@1.0.0`. It is never notarized, and only it gets an exact untrust.
     Right,
-    /// A digest that can have `Middle` as a stored alias.
+    /// The digest of `Archive`, which has `Middle` as a stored alias once that is notarized.
     Tarball,
+    /// The npm archive of `Middle`, as a file.
+    Archive,
+    /// Its SBOMs list `Old` and `Bundle`.
     File,
+    /// Its SBOMs list `Image` and `File`.
+    Bundle,
     /// An image, together with its index.
     Image,
     /// The same image without the index, which is then only a stored alias.
@@ -65,8 +70,8 @@ pub(crate) enum Key {
     Advisory(Id),
     Exception(Subject, Id),
     Record(Subject),
-    /// The setting that requires `--retrust`.
-    Setting,
+    /// The alias entry of `Subject::Tarball`.
+    StoredPackage,
 }
 
 /// A range as the ledger states it.
@@ -114,7 +119,6 @@ pub(crate) enum Operation {
     Delete(Key),
     Erase(Key, Age),
     Retention,
-    RequireRetrust(bool),
     /// Accepts the loss of the unreadable values among these ranges.
     RetractErased(Family),
     /// Retracts what the author of the step with this number has written since that step.
@@ -139,7 +143,7 @@ pub(crate) enum Value {
 }
 
 impl Subject {
-    pub(super) const ALL: [Self; 12] = [
+    pub(super) const ALL: [Self; 14] = [
         Self::Old,
         Self::Middle,
         Self::New,
@@ -147,7 +151,9 @@ impl Subject {
         Self::Namesake,
         Self::Right,
         Self::Tarball,
+        Self::Archive,
         Self::File,
+        Self::Bundle,
         Self::Image,
         Self::Copy,
         Self::Sibling,
@@ -156,7 +162,11 @@ impl Subject {
 
     /// The subject that stands for its own key.
     pub(super) const fn own(self) -> Self {
-        if matches!(self, Self::Copy) { Self::Image } else { self }
+        match self {
+            Self::Copy => Self::Image,
+            Self::Archive => Self::Tarball,
+            _ => self,
+        }
     }
 
     /// The digests that are computed from what is presented.
@@ -167,10 +177,12 @@ impl Subject {
         }
     }
 
-    /// The packages that its SBOMs list.
+    /// The packages and artifacts that its SBOMs list.
     pub(super) const fn components(self) -> &'static [Self] {
         match self {
-            Self::File | Self::Image => &[Self::Old],
+            Self::Image => &[Self::Old],
+            Self::File => &[Self::Old, Self::Bundle],
+            Self::Bundle => &[Self::Image, Self::File],
             Self::Sibling => &[Self::Old, Self::Right],
             _ => &[],
         }

@@ -5,9 +5,9 @@ use std::time::Duration;
 use futures::TryStreamExt as _;
 use quorate_client::{LogIndex, LogRecord, Micros, OpKind, PutOptions, ReadOptions, Transaction};
 use quorate_notary::rule::Advisory;
-use quorate_notary::{Artifact, Claim, Identity, ImportOptions, NotarizeOptions, Notary, Record};
+use quorate_notary::{Artifact, Artifacts, Claim, ImportOptions, NotarizeOptions, Notary, Record, Source};
 
-use super::content::Ids;
+use super::content::{ARCHIVE, Ids};
 use super::model::{Content, Write};
 use super::universe::{Id, Key, Lifetime, Operation, Report, Span, Subject, Value};
 use crate::refusals::operation::{self as base, Before, Step};
@@ -24,6 +24,7 @@ const MAX_WAITS: usize = 3;
 pub(super) struct Scene {
     pub(super) world: World,
     pub(super) ids: Ids,
+    archive: Artifact,
     steps: usize,
     waits: usize,
     unread: LogIndex,
@@ -55,11 +56,21 @@ pub(crate) async fn perform(steps: &[Step<Operation>]) -> (World, Vec<Artifact>)
 impl Scene {
     pub(super) async fn new(is_hardened: bool) -> Self {
         let world = World::new(is_hardened).await;
-        Self { world, ids: Ids::default(), steps: 0, waits: 0, unread: LogIndex::default() }
+        let file = Source::parse(world.files.write("left.tar", &ARCHIVE)).unwrap();
+        let archive = Artifacts::hash([file]).await.unwrap().all()[0].clone();
+        Self { world, ids: Ids::default(), archive, steps: 0, waits: 0, unread: LogIndex::default() }
     }
 
     pub(super) fn artifacts(&self, subjects: &[Subject]) -> Vec<Artifact> {
-        subjects.iter().map(|subject| subject.artifact(&self.world.files)).collect()
+        subjects.iter().map(|subject| self.artifact(*subject)).collect()
+    }
+
+    pub(super) fn artifact(&self, subject: Subject) -> Artifact {
+        match subject.view() {
+            Some(view) => self.world.files.artifact(view),
+            None if subject == Subject::Archive => self.archive.clone(),
+            None => subject.bare(),
+        }
     }
 
     /// Returns `None` if there is nothing to act on, such as a value to delete.
@@ -89,12 +100,14 @@ impl Scene {
         let notary = Notary::new(ledger.clone());
         let plain = PutOptions::new();
         Some(match *operation {
-            Operation::Notarize(subject) => notarize(&notary, subject).await,
+            Operation::Notarize(subject) => {
+                done(notary.notarize(&vec![self.artifact(subject)].into(), &NotarizeOptions::default()).await)
+            }
             Operation::Type(id, span, level) => self.type_range(&notary, id, span, level).await,
             Operation::Import { ref reports, retrust } => self.import(&notary, reports, retrust).await,
             Operation::Withdraw(id) => done(notary.withdraw_advisory(self.ids.text(id)?, "test").await),
             Operation::Exempt(holder, id, lifetime) => {
-                let (artifact, expires) = (holder.artifact(&self.world.files), self.expiry(lifetime));
+                let (artifact, expires) = (self.artifact(holder), self.expiry(lifetime));
                 done(notary.exempt(&artifact, self.ids.text(id)?, expires, "test").await)
             }
             Operation::EndException(holder, id) => {
@@ -211,23 +224,12 @@ impl Operation {
             }
             Self::UntrustExactly => base::Operation::Withdraw(Subject::Right.view()?, Level::Untrusted),
             Self::Retention => base::Operation::Retention,
-            Self::RequireRetrust(is_on) => base::Operation::RequireRetrust(is_on),
             Self::RetractErased(family) => base::Operation::RetractErased(family.package().view()?),
             Self::RetractAuthor(step) => base::Operation::RetractAuthor(step),
             Self::RetractTransactions(step) => base::Operation::RetractTransactions(step),
             _ => return None,
         })
     }
-}
-
-/// Notarizes a package, or a digest with the package URL as its alias.
-async fn notarize(notary: &Notary, subject: Subject) -> Attempt {
-    let mut artifact = subject.bare();
-    if let (Subject::Tarball, Identity::Package(package)) = (subject, Subject::Middle.bare().identity()) {
-        artifact.metadata.insert("purl".to_owned(), package.to_string());
-        artifact.aliases.push(Identity::Package(package));
-    }
-    done(notary.notarize(&vec![artifact].into(), &NotarizeOptions::default()).await)
 }
 
 fn done<T>(result: Result<T, quorate_notary::Error>) -> Attempt {
