@@ -183,11 +183,12 @@ async fn the_records_of_an_earlier_release_count_without_marks_or_alias_entries(
 
     // Before the upgrade, every put could lift.
     earlier.commit(record(&package, Status::Trusted)).await;
+    all.push(package.clone());
     earlier.assert_stopped(&all, "").await;
     earlier.commit(record(&package, Status::Untrusted)).await;
     earlier.cluster.set_before_upgrade(false);
     earlier.commit(record(&package, Status::Trusted)).await;
-    earlier.assert_stopped(&all, "app lib").await;
+    earlier.assert_stopped(&all, "app lib pkg:pypi/f@1.0").await;
 }
 
 #[tokio::test]
