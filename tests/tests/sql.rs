@@ -98,7 +98,11 @@ async fn a_copy_follows_only_its_own_ledger_even_into_a_restored_cluster() {
     run(&shell, 0, "quorate backup create --to ~/backup");
     run(&shell, 0, "cd && quorate sql --database copy.db 'SELECT 1' && cp copy.db ahead.db");
     let first_lost = ledger.commit(Transaction::new().erase("k", Revision::FIRST)).await.unwrap().index;
-    run(&shell, 0, "cd && echo bad > bad && quorate untrust bad && quorate mirror sqlite:ahead.db --once");
+    run(
+        &shell,
+        0,
+        "cd && echo bad > bad && quorate untrust bad -l default && quorate mirror sqlite:ahead.db --once",
+    );
     let mut restored = Cluster::made_by(1, |out| {
         let mut command = std::process::Command::new(binary());
         command.args(["backup", "restore", "--policy", &cluster.policies(), "--out"]).arg(out);
