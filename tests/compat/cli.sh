@@ -84,8 +84,8 @@ is 0 checkpoint --size 3 --out cp; grep -q '^3$' cp || fail "checkpoint --size"
 mkdir dist; echo 1 >dist/x; echo 2 >dist/y; SUM=$(sha256sum dist/x | cut -c1-64)
 js 0 '.kind=="notarization" and .status=="trusted" and (.artifacts|length)==2 and (.artifacts[0]|.name=="dist/x" and .artifact=="file" and .sha256=="'"$SUM"'" and .claimed_signer=="me")' notarize dist/ --signer me --attr v=1 --receipt-dir r
 [ -f "r/$SUM.tlog-proof" ] || fail "no receipt of the artifact"; js 0 '.artifact!=null' verify --receipt "r/$SUM.tlog-proof" dist/x
-js 0 '.kind=="authentication" and .trusted and .not_trusted=="0" and .artifacts[0].status=="trusted"' authenticate dist/ --signer me
-is 0 authenticate "hash:$SUM"; js 4 '.trusted==false' authenticate dist/ --signer you
+js 0 '.kind=="authentication" and .trusted and .not_trusted=="0" and .artifacts[0].status=="trusted"' authenticate dist/ --signer anonymous
+is 0 authenticate "hash:$SUM"; js 4 '.trusted==false' authenticate dist/ --signer me
 is 0 untrust dist/x; js 4 '.trusted==false and .artifacts[0].status=="untrusted"' authenticate dist/x
 is 0 unsupport dist/y; js 4 '.artifacts[0].status=="unsupported"' authenticate dist/y
 echo 3 >dist/z; js 4 '.artifacts[0].status=="unknown"' authenticate dist/z

@@ -174,7 +174,7 @@ fn a_stale_file_undoes_no_revocation_untrust_or_restore() {
     save(&cluster, "principals = [{ name = 'old', roles = [{ role = 'writer', ledger = 'default' }] }]");
     says(&admin, "apply deployment.toml", 1, "principal old: role writer on default");
     save(&cluster, "ledgers = [{ name = 'builds', retrust = 'warn' }]");
-    says(&admin, "apply deployment.toml", 1, "ledger builds: retrust warn");
+    says(&admin, "apply deployment.toml", 2, r#"unknown value "warn""#);
 
     save(&cluster, &text);
     ok(&admin, "sigstore untrust --key release --since 0s");
@@ -212,13 +212,10 @@ fn unusual_states_survive_an_export_and_a_frozen_ledger_blocks_only_itself() {
     assert_eq!(ok(&admin, "apply deployment.toml --dry-run --prune").stdout, IN_SYNC, "{export:?}");
 
     // A frozen ledger does not hold up the other changes.
-    ok(&admin, "ledger freeze default --reason test");
-    save(&cluster, "ledgers = [{ name = 'default', retrust = 'explicit' }, { name = 'new' }]");
-    prints(
-        &run(&admin, "apply deployment.toml"),
-        5,
-        &["+ ledger new\n", "! ledger default: retrust explicit"],
-    );
+    fs::write(cluster.path().join("second.pub"), KeyPair::generate().unwrap().public_key_pem()).unwrap();
+    ok(&admin, "ledger freeze sigstore --reason test");
+    save(&cluster, "ledgers = [{ name = 'new' }]\nsigners = [{ name = 'second', key_file = 'second.pub' }]");
+    prints(&run(&admin, "apply deployment.toml"), 5, &["+ ledger new\n", "! signer second"]);
 }
 
 #[test]

@@ -17,7 +17,7 @@ const CHECK: &str = "quorate authenticate --detailed-exit-codes";
 #[test]
 fn the_commands_of_the_page_work() {
     let cluster = Cluster::start(1);
-    let shell = Shell::of(&cluster).with("SBOMS", house::root().join("apps/notary/tests/sboms"));
+    let shell = Shell::of(&cluster).with("SBOMS", house::root().join("apps/verdict/tests/sboms"));
     run(&shell, 0, r#"mkdir dist && echo app > dist/app && cp "$SBOMS"/app.* ."#);
     let page = fs::read_to_string(house::root().join("docs/notarizing.md")).unwrap();
     for (_, line) in code_lines(&page).into_iter().filter(|(kind, _)| *kind == "sh") {
@@ -27,7 +27,7 @@ fn the_commands_of_the_page_work() {
     let ran = run(&shell, 0, "quorate notarize sbom://app.spdx");
     assert!(ran.stderr.contains("six@1.16.0 stays untrusted"), "{}", ran.stderr);
     let document = run(&shell, 20, &format!("{CHECK} dist/app --components -o json")).document();
-    assert_eq!([&document["verdict"], &document["not_trusted"]], ["untrusted", "1"]);
+    assert_eq!([&document["verdict"], &document["not_trusted"]], ["untrusted", "2"]);
     assert_eq!(document["artifacts"][3]["component_of"], "dist/app");
     run(&shell, 0, "quorate put pkg:npm/key@1 mine && quorate inspect pkg:npm/key@1 | grep 'value: mine'");
 }
@@ -78,7 +78,7 @@ fn results_for_components(shell: &Shell) {
         ("unsupport pkg:npm/lib@1", "unknown", 22),
         ("notarize app --sbom bom", "unsupported", 0),
         ("untrust pkg:npm/lib@1", "unknown,unsupported", 20),
-        ("put sbom/$(sha256sum bom | cut -c-64)/0 changed", "unknown", 10),
+        ("put sbom/$(sha256sum bom | cut -c-64)/0 changed", "unknown", 20),
     ] {
         run(shell, code, &format!("quorate {change} && {CHECK} app --components --allow {allowed}"));
     }

@@ -60,7 +60,7 @@ fn a_builder_adds_facts_and_only_a_notary_removes_them() {
     assert_eq!((&allowed["allowed"], &allowed["approvals"][2]["author"]), (&json!(true), &json!("ci")));
 
     a_builder_cannot_lift_an_untrust(&scene);
-    every_command_mentions_an_untrusted_component(&scene);
+    every_command_refuses_an_untrusted_component(&scene);
     a_wrong_sbom_is_explained_and_retracted(&scene);
     the_writes_of_a_stolen_key_are_retracted(&scene);
 }
@@ -84,8 +84,6 @@ fn a_builder_cannot_lift_an_untrust(scene: &Scene) {
     refused(1, &format!("put {key} --file record --expires-in 1h"));
     refused(1, &format!("delete {key}"));
     refused(1, &format!("delete _seal/{key}"));
-    run(notary, 0, "quorate notary settings --retrust explicit");
-    refused(1, "notary settings --retrust warn");
 
     let untrust = scene.explain(&key)["withdrawals"][0].take();
     assert_eq!([&untrust["recorded"]["author"], &untrust["reason"]], ["security", "backdoor"]);
@@ -93,23 +91,26 @@ fn a_builder_cannot_lift_an_untrust(scene: &Scene) {
     run(notary, 0, untrust["lift"].as_str().unwrap());
     run(builder, 0, &format!("quorate notarize tool && {GATE} tool"));
 
-    // An earlier client lifts by replacing the record, and leaves the seal.
+    // Not even a notary lifts by replacing the record.
     run(notary, 0, &format!("quorate untrust tool && quorate put {key} --file record"));
-    assert_contains(&run(builder, 1, "quorate notarize tool").stderr, &["left its seal behind"]);
+    refused(4, "notarize tool");
     run(notary, 0, "quorate notarize tool --retrust");
     run(builder, 0, "quorate notarize tool");
 }
 
-fn every_command_mentions_an_untrusted_component(Scene { builder, notary, .. }: &Scene) {
+fn every_command_refuses_an_untrusted_component(Scene { builder, notary, .. }: &Scene) {
     run(notary, 0, r"quorate untrust pkg:npm/right@1 --reason $'steals\e[2J\ntokens'");
     let concern = "its component pkg:npm/right@1 is untrusted";
     run(builder, 0, "mkdir many && for n in {1..21}; do echo $n > many/$n; done && quorate notarize many");
     for artifacts in ["app", "many app"] {
-        let ran = run(builder, 0, &format!("quorate authenticate {artifacts} -q"));
-        assert_contains(&ran.stdout, &[concern, "but 1 with an untrusted component"]);
-        assert_contains(&ran.stderr, &[concern]);
+        let ran = run(builder, 4, &format!("quorate authenticate {artifacts}"));
+        assert_contains(
+            &ran.stdout,
+            &[concern, r"steals\u{1b}[2J\ntokens", "path: SBOM from ci > pkg:npm/right@1"],
+        );
+        assert_contains(&ran.stderr, &["use a build without it"]);
     }
-    let document = run(builder, 0, "quorate authenticate app tool -o json").document();
+    let document = run(builder, 4, "quorate authenticate app tool -o json").document();
     assert_eq!(document["artifacts"][0]["concerns"][0]["component"], "pkg:npm/right@1");
     assert_eq!(document["artifacts"][1].get("concerns"), None);
 
@@ -180,10 +181,10 @@ fn the_commands_that_an_explanation_suggests_end_the_refusal() {
     run(notary, 0, "quorate notarize app --retrust");
     let key = scene.sha256("app");
     run(administrator, 0, &format!("quorate erase {key} --revision 1 --i-understand {key} --ledger builds"));
-    assert_contains(&run(builder, 0, "quorate authenticate app").stdout, &["1 with an unreadable document"]);
+    assert_contains(&run(builder, 4, "quorate authenticate app").stdout, &["invalid", "was erased"]);
     retract_document("app");
 
-    // The SHA-256 of the file does not lead to this attestation.
+    // This attestation names the file only by its SHA-512.
     let sha512 = &run(builder, 0, "sha512sum < tool").stdout[..128];
     let statement = json!({
         "_type": "https://in-toto.io/Statement/v1",

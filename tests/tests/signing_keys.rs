@@ -43,7 +43,7 @@ fn the_receipt_of_one_artifact_proves_who_recorded_it() {
         (format!("verify --receipt {unsigned} --signed-by {id}"), 10, "not signed"),
         (format!("verify --receipt {signed} --signed-by {}", &id[..16]), 2, "all 64"),
         (format!("authenticate a b --signed-by {other},{id}"), 0, "all trusted"),
-        (format!("authenticate a --signed-by {other}"), 4, "signed by another key"),
+        (format!("authenticate a --signed-by {other}"), 4, "0 of 1 required approvals"),
         (format!("authenticate a before --author ci --signed-by {id}"), 4, "1 of 2"),
     ] {
         let ran = anybody.run(command.split(' '));

@@ -69,21 +69,14 @@ fn the_commands_of_the_page_work() {
 }
 
 #[test]
-fn only_an_explicit_decision_lifts_an_untrust_silently() {
+fn only_an_explicit_decision_lifts_an_untrust() {
     let cluster = Cluster::start(1);
     let shell = Shell::of(&cluster);
     let warnings = |command: &str| {
         run(&shell, 0, &format!("quorate {command} -o json")).document()["warnings"].to_string()
     };
     run(&shell, 0, "echo a > a && echo b > b && quorate untrust a pkg:npm/Left@1.0.0");
-    assert!(warnings("notarize a").contains("a was untrusted, and is now recorded as trusted"));
-    assert_eq!(warnings("notarize a"), "null");
-    run(&shell, 0, "quorate untrust a");
-    assert!(warnings("unsupport a").contains("a was untrusted"));
-    assert!(warnings("notarize pkg:npm/left@1.0.0").contains("stays untrusted as pkg:npm/Left@1.0.0"));
-
-    run(&shell, 0, "quorate notary settings --retrust explicit && quorate untrust a");
-    for refused in ["notarize b a", "unsupport b a"] {
+    for refused in ["notarize b a", "unsupport b a", "notarize pkg:npm/left@1.0.0"] {
         let ran = run(&shell, 4, &format!("quorate {refused}"));
         assert!(ran.stderr.contains("--retrust"), "{}", ran.stderr);
     }
@@ -96,17 +89,24 @@ fn only_an_explicit_decision_lifts_an_untrust_silently() {
 }
 
 #[test]
-fn a_key_that_may_only_write_notarizes_unless_the_ledger_needs_a_check() {
+fn a_key_that_may_only_write_neither_trusts_nor_lifts() {
     let cluster = Cluster::start(1);
     let shell = Shell::of(&cluster).operator();
-    run(&shell, 0, "quorate access add ci --role writer --ledger default --out ci.key && echo a > a");
-    run(&shell, 0, "quorate access close --yes");
-    let notarize = "env -u QUORATE_CERT -u QUORATE_CERT_KEY quorate notarize a --api-key-file ci.key";
-    assert!(!run(&shell, 0, notarize).stderr.contains("without checking"));
-    assert!(run(&shell, 0, notarize).stderr.contains("without checking for an untrust"));
-    run(&shell, 0, "quorate untrust a && quorate notary settings --retrust explicit");
-    assert!(run(&shell, 1, notarize).stderr.contains("may not read"));
-    run(&shell, 20, &format!("{CHECK} a"));
+    run(
+        &shell,
+        0,
+        "quorate access add logs --role writer --ledger default --out logs.key && echo a > a && echo b > b",
+    );
+    run(&shell, 0, "quorate access close --yes && quorate untrust a");
+    let writer = "env -u QUORATE_CERT -u QUORATE_CERT_KEY QUORATE_API_KEY_FILE=logs.key quorate";
+    run(&shell, 1, &format!("{writer} notarize b"));
+    for (name, code) in [("a", 20), ("b", 21)] {
+        let key = &run(&shell, 0, &format!("sha256sum < {name}")).stdout[..64];
+        let record = json!({"Name": name, "Kind": "file", "Size": 2, "Hash": key, "Status": "trusted"});
+        run(&shell, 0, &format!("{writer} put {key} '{record}'"));
+        run(&shell, code, &format!("{CHECK} {name}"));
+    }
+    run(&shell, 0, &format!("quorate notarize b && {CHECK} b"));
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn old_untrusts_are_migrated_when_the_doctor_says_so() {
         document["artifacts"].as_array().unwrap().len()
     };
     assert_eq!(migrate("--dry-run"), 1);
-    check(21);
+    check(20);
     assert!(is_due());
     assert_eq!([migrate(""), migrate("")], [1, 0]);
     check(20);

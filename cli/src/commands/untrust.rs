@@ -16,6 +16,7 @@ use crate::session::{Session, online};
 
 mod effect;
 mod elsewhere;
+mod search;
 
 use effect::Request;
 pub(crate) use elsewhere::require_ledger_of_records;

@@ -138,7 +138,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         ReceiptRefusal::UnknownSigners(unknown) => unknown_signers(&found, proof.display(), &unknown),
         ReceiptRefusal::Invalid(source) => because(source),
     })?;
-    requirements::check(global, args, found.signers(), &verified)?;
+    requirements::check(global, args.receipt(), args.artifact.is_some(), found.signers(), &verified)?;
     let signer = signer_of(&verified)?;
     if let Some(why) = not_signed_by(&args.signed_by, signer.as_ref()) {
         let next = "it does not show that the holder of this key wrote it; only receipts of transactions carry signatures";

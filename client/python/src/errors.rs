@@ -22,9 +22,7 @@ pub(crate) fn notary_to_python(py: Python<'_>, error: NotaryError) -> PyErr {
     match error {
         NotaryError::Client(error) => to_python(py, &error),
         NotaryError::Incomplete { source, .. } => notary_to_python(py, *source),
-        NotaryError::RetrustRequired { .. } => {
-            plain("RetrustRequiredError")
-        }
+        NotaryError::RetrustRequired { .. } => plain("RetrustRequiredError"),
         NotaryError::LiftDenied { .. } => lift_denied(py, &message).unwrap_or_else(|failed| failed),
         NotaryError::Authorship(_) | NotaryError::Receipt { .. } | NotaryError::SbomChanged(_) => {
             untrusted(py, &message)

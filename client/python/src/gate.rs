@@ -70,4 +70,3 @@ fn decision(decision: Decision, enforcement: Enforcement) -> DecisionRow {
     let sha256 = decision.sha256.map(|digest| digest.to_string());
     (decision.name, sha256, is_allowed, decision.refusals.into_iter().map(refusal).collect())
 }
-

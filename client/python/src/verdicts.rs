@@ -7,8 +7,8 @@ use pyo3::prelude::*;
 use quorate_client::Hash;
 use quorate_notary::rule::Concern;
 use quorate_notary::{
-    Artifact, Artifacts, Claim, Error, Finding, Notary, Notice, Record, Requirements, Source,
-    Verdict, awaits_acceptance,
+    Artifact, Artifacts, Claim, Error, Finding, Notary, Notice, Record, Requirements, Source, Verdict,
+    awaits_acceptance,
 };
 use quorate_verdict::{GatePolicy, Outcome, Refusal, Support, evaluate};
 
@@ -42,8 +42,8 @@ pub(crate) fn authenticate(
     let work = async move {
         let result = notary.authenticate(&hash(&names).await?, &requirements).await?;
         let passed = result.passed();
-        let checked =
-            result.findings.into_iter().map(|Finding { artifact, assessment, concerns, refusals, .. }| {
+        let checked = result.findings.into_iter().map(
+            |Finding { artifact, assessment, concerns, refusals, .. }| {
                 let concerns: Vec<_> = concerns.into_iter().map(concern).collect();
                 let sha256 = Some(artifact.key());
                 (
@@ -55,11 +55,11 @@ pub(crate) fn authenticate(
                     assessment.advisory,
                     refusals.into_iter().map(refusal).collect::<Vec<_>>(),
                 )
-            });
-        let unchecked = result
-            .unchecked
-            .into_iter()
-            .map(|it| (it.path.display().to_string(), None, "unchecked", it.reason, Vec::new(), None, Vec::new()));
+            },
+        );
+        let unchecked = result.unchecked.into_iter().map(|it| {
+            (it.path.display().to_string(), None, "unchecked", it.reason, Vec::new(), None, Vec::new())
+        });
         Ok((passed, checked.chain(unchecked).collect::<Vec<_>>()))
     };
     Ok(Call::raising(work, notary_to_python))
@@ -123,7 +123,8 @@ pub(crate) fn review(py: Python<'_>, ledger: &Ledger, key: &str, commit: Option<
     let artifact = artifact(key, commit)?;
     let work = async move {
         let profile = Notary::new(ledger.clone()).examine(&[artifact]).await?.pop();
-        let mut profile = profile.ok_or_else(|| Error::Internal("the artifact was not examined".to_owned()))?;
+        let mut profile =
+            profile.ok_or_else(|| Error::Internal("the artifact was not examined".to_owned()))?;
         // As in `immudb_wrapper`, a value need not be a record.
         let free_form = std::mem::take(&mut profile.review.own.free_form_values);
         if !free_form.is_empty() {

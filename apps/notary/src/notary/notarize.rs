@@ -1,7 +1,7 @@
 //! Records artifacts as trusted, untrusted or unsupported.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use quorate_client::files::read_list;
 use quorate_core::hash::{Hash, sha256};
@@ -227,7 +227,9 @@ impl Notary {
 /// The digests of files under the other algorithms by which an attestation can name them, by SHA-256. A record stores them, so that
 /// a check without the file finds the same attestations.
 async fn other_digests_of(artifacts: &[Artifact]) -> Result<BTreeMap<Hash, Vec<String>>, Error> {
-    let files: Vec<_> = artifacts.iter().filter(|it| it.kind == Kind::File).cloned().collect();
+    // An application may have given the artifact another name than its path.
+    let is_present = |it: &&Artifact| it.kind == Kind::File && Path::new(&it.name).is_file();
+    let files: Vec<_> = artifacts.iter().filter(is_present).cloned().collect();
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let hash = |files: &[Artifact]| {
         let files = files.to_vec();

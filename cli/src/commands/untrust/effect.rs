@@ -7,13 +7,11 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_client::CheckpointOptions;
-use quorate_mirror::{Mirror, Snapshot, Subject, Target};
+use quorate_mirror::{Snapshot, Subject};
 use quorate_notary::{Artifact, Artifacts, Claim, Identity, Kind, Notary, Status};
-use tokio::runtime::Handle;
-use tokio::sync::oneshot;
 
 use super::elsewhere::{self, SEARCH_TIME};
+use super::search::{snapshot, within};
 use crate::commands::impact::near;
 use crate::copy::LocalCopy;
 use crate::error::CliError;
@@ -21,8 +19,6 @@ use crate::output::impact::Document;
 use crate::session::Session;
 
 const IMPACT_TIME: Duration = Duration::from_secs(5);
-/// A ledger with more leaves cannot be copied in that time.
-const MAX_TEMPORARY_COPY: u64 = 20_000;
 
 /// What one command withdraws.
 #[derive(Clone)]
@@ -173,46 +169,4 @@ async fn other_ledger(session: &Session, unmatched: Vec<(Artifact, Subject)>) ->
     Some(format!(
         "the ledger {ledger} has a match; if your gates use that one, repeat the command with --ledger {ledger}"
     ))
-}
-
-/// Updates the user's copy if there is one, and otherwise copies the ledger to `scratch`. Returns `None` if it is too large for that.
-pub(super) async fn snapshot(
-    session: &Session,
-    copy: &LocalCopy,
-    scratch: PathBuf,
-) -> Result<Option<Snapshot>, CliError> {
-    let latest = session.ledger.checkpoint(CheckpointOptions::latest()).await?;
-    let file = match copy.kept(&latest.checkpoint().origin) {
-        Some(file) => file,
-        None if latest.checkpoint().size.get() <= MAX_TEMPORARY_COPY => scratch,
-        None => return Ok(None),
-    };
-    let mirror = Mirror::open(&Target::Sqlite(file)).await?;
-    Ok(Some(mirror.snapshot(&session.ledger, &|_, _| {}).await?))
-}
-
-/// Runs `work` with the path of a temporary file, and returns `None` after `limit`. SQLite blocks its caller, so the work has a thread
-/// of its own, which is abandoned if it does not stop. A copy survives that like any crash.
-pub(super) async fn within<T: Send + 'static>(
-    limit: Duration,
-    work: impl AsyncFnOnce(PathBuf) -> Result<Option<T>, CliError> + Send + 'static,
-) -> Result<Option<T>, CliError> {
-    let directory =
-        tempfile::tempdir().map_err(CliError::io("create a directory in", std::env::temp_dir()))?;
-    let (scratch, runtime) = (directory.path().join("copy.sqlite"), Handle::current());
-    let (mut sender, receiver) = oneshot::channel();
-    let run = move || {
-        let result = runtime.block_on(async {
-            tokio::select! {
-                biased;
-                () = sender.closed() => Ok(None),
-                result = work(scratch) => result,
-            }
-        });
-        sender.send(result).ok();
-    };
-    std::thread::Builder::new()
-        .spawn(run)
-        .map_err(|error| CliError::other(format!("cannot start a thread: {error}")))?;
-    tokio::time::timeout(limit, receiver).await.ok().and_then(Result::ok).unwrap_or(Ok(None))
 }

@@ -12,7 +12,7 @@ use quorate_mirror::Subject;
 use quorate_notary::rule::RECORD_RANGES;
 use quorate_notary::{Artifact, Notary, Record};
 
-use super::effect::{snapshot, within};
+use super::search::{snapshot, within};
 use crate::copy::LocalCopy;
 use crate::error::CliError;
 use crate::session::Session;

@@ -1,5 +1,6 @@
 //! What `--ledger` and `--max-age` require of a receipt that is genuine.
 
+use std::path::Path;
 use std::time::Duration;
 
 use quorate_client::{CertifiedCheckpoint, Signers, VerifiedReceipt};
@@ -7,18 +8,18 @@ use quorate_core::name::Origin;
 use quorate_core::policy::MAX_CLOCK_SKEW_S;
 use quorate_time::clock;
 
-use super::Args;
 use crate::args::Global;
 use crate::error::CliError;
 use crate::output::time::rfc3339_secs;
 
 pub(super) fn check(
     global: &Global,
-    args: &Args,
+    receipt: &Path,
+    is_for_artifact: bool,
     signers: &Signers,
     verified: &VerifiedReceipt,
 ) -> Result<(), CliError> {
-    let (receipt, certified) = (args.receipt().display(), verified.checkpoint());
+    let (receipt, certified) = (receipt.display(), verified.checkpoint());
     // The variable and the context choose the ledger to work in, whereas a receipt may come from anywhere.
     if global.has_flag("ledger") {
         let origin = Origin::parse(&certified.checkpoint().origin).map_err(CliError::other)?;
@@ -34,7 +35,7 @@ pub(super) fn check(
         }
     }
     // The variable limits the age of verdicts, and only an artifact gets one.
-    let limit = global.max_age.filter(|_| args.artifact.is_some() || global.has_flag("max-age"));
+    let limit = global.max_age.filter(|_| is_for_artifact || global.has_flag("max-age"));
     match limit.and_then(|limit| staleness(signers, certified, limit)) {
         None => Ok(()),
         Some(problem) => Err(CliError::unverified(
