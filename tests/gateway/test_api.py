@@ -112,9 +112,10 @@ def test_a_gate_decides_as_the_command_line_does_with_the_callers_rights(work, a
 def test_a_builder_cannot_lift_and_a_repeated_lift_writes_once(work, api):
     builder, app = Caller(work, api.gateway, "builder"), {"artifacts": [{"id": f"sha256:{sha256(b'app')}"}]}
     key = f"keys/{sha256(b'app')}"
+    lift = {**app, "retrust": True}
 
-    def notarize_twice(caller, name):
-        first, again = (caller("POST", "notarize", app, headers={"Idempotency-Key": name}) for _ in range(2))
+    def notarize_twice(caller, name, body=app):
+        first, again = (caller("POST", "notarize", body, headers={"Idempotency-Key": name}) for _ in range(2))
         assert (again["artifacts"], again["warnings"]) == (first["artifacts"], first["warnings"])
         return first["warnings"]
 
@@ -122,13 +123,12 @@ def test_a_builder_cannot_lift_and_a_repeated_lift_writes_once(work, api):
     assert builder("PUT", key, {"value": "v"}, 403)["reason"] == "amendment_required"
     assert notarize_twice(api, "replaces") == []
     api("POST", "untrust", app)
-    assert builder("POST", "notarize", app, 403)["reason"] == "lift_denied"
+    assert builder("POST", "notarize", lift, 403)["reason"] == "lift_denied"
     assert builder("DELETE", key, status=403)["reason"] == "sealed"
-    assert "was untrusted" in notarize_twice(api, "lifts")[0]
+    assert notarize_twice(api, "lifts", lift) == []
     assert api("GET", key)["revision"] == "5"
 
     api("POST", "untrust", app)
-    work.sh("quorate notary settings --retrust explicit")
     assert notarize_twice(builder, "creates") == []
     assert builder("POST", "notarize", app, 409, {"Idempotency-Key": "new"})["reason"] == "retrust_required"
 

@@ -39,7 +39,7 @@ def test_statuses_and_modes(work):
     assert "in one place" in work.sh(command, 2)
     for option in ["--author ci", "--no-verify"]:
         work.sh(f"QUORATE_LEDGER= {command} {option}", 2)
-    work.sh("quorate authenticate app --break-glass now", 2)
+    assert "untrusted" in work.sh("quorate authenticate app --break-glass now", 4)
     work.write("gate.toml", b'unknown = "allow"')
     work.sh("mkdir tree; cp gate.toml tree; ln -s ../app tree/link")
     assert rules(work, 'unknown = "allow"', "tree") == "unreadable"
@@ -66,7 +66,7 @@ def test_approvals_are_distinct_and_start_again_after_an_untrust(work):
 
     def notarize(*principals):
         for principal in principals:
-            work.sh(f"quorate notarize app --attr purl=pkg:generic/app@1 --api-key-file {principal}")
+            work.sh(f"quorate notarize app --retrust --attr purl=pkg:generic/app@1 --api-key-file {principal}")
 
     notarize(qa, qa, other)
     assert (rules(work, policy), rules(work, f'[approvals]\nkeys = ["{key}"]')) == ("approvals", "")

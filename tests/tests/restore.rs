@@ -78,8 +78,8 @@ fn lost_refusals_are_announced_until_they_are_reapplied_and_accepted() {
     expect(&gate, &format!("{GATE} good"), 4, "fails the rule \"restore\"");
     expect(&gate, &format!("{GATE} good --break-glass outage"), 0, "");
     expect(&gate, &format!("{GATE} known-bad --break-glass outage"), 4, "untrusted");
-    expect(&unaware, &format!("{GATE} bad"), 0, "");
-    expect(&unaware, "authenticate bad", 0, "may have lost untrusts");
+    expect(&unaware, &format!("{GATE} bad"), 4, "fails the rule \"restore\"");
+    expect(&unaware, "authenticate bad", 4, "may have lost untrusts");
     expect(&admin, "doctor", 0, "not accepted: untrusts, erasures and revocations");
 
     let reconcile = "backup reconcile later --old-policy client/default.policy --except-author thief";
@@ -107,7 +107,7 @@ fn lost_refusals_are_announced_until_they_are_reapplied_and_accepted() {
     expect(&admin, &format!("{reconcile} --yes"), 0, "nothing to change");
 
     expect(&admin, "sigstore signers", 0, "thief@example.org");
-    expect(&unaware, &format!("{GATE} bad"), 4, "fails the rule \"untrusted\"");
+    expect(&unaware, &format!("{GATE} bad --break-glass outage"), 4, "untrusted");
     expect(&admin, "authenticate late --ledger new --detailed-exit-codes", 20, "");
     expect(&admin, "get invoice", 0, "amount");
     for (command, gone) in [("get person", "address"), ("inspect bad -o json", "private-detail")] {

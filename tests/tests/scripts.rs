@@ -51,6 +51,7 @@ fn a_list_is_whole_or_says_that_it_is_not() {
         &shell,
         &format!("mkdir d && for i in $(seq {FILES}); do echo $i > d/$i; done && quorate notarize d -q"),
     );
+    script(&shell, "quorate delete notary/indexed");
     let keys = script(&shell, "quorate scan --keys-only -q");
     assert_eq!((keys.stdout.lines().count(), keys.stderr.as_str()), (FILES, ""));
     assert_eq!(script(&shell, "quorate scan -q").stdout.lines().count(), FILES + 1, "with its head");

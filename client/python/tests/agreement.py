@@ -1,4 +1,4 @@
-"""Every interface gives the same status for the same artifacts. ``make agreement`` runs it, because it needs them all."""
+"""Every interface gives the same status for the same artifacts. It needs them all, so ``make agreement`` runs it."""
 
 from __future__ import annotations
 
@@ -180,8 +180,14 @@ def test_every_interface_agrees(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
         assert affected == {name: EXPECTED[name] for name in affected}
         assert {name for name, status in recorded.items() if status != "trusted"} <= affected.keys()
         uses = document(cluster, "where-used", "pkg:npm/malware")["artifacts"]
-        assert {row["name"]: row["status"] for row in uses} == dict.fromkeys(["library", "application", "attested"], "untrusted")
+        assert {row["name"]: row["status"] for row in uses} == dict.fromkeys(
+            ["library", "application", "attested"], "untrusted"
+        )
 
         digests = map(digest, EXPECTED)
-        found = lines("go", "run", "-race", "-trimpath", ROOT / "tests/verdicts/ask.go", *digests, cwd=ROOT / "client/go")
-        assert dict(zip(EXPECTED, found)) == {name: "undecided" if name in BEYOND_GO else status for name, status in EXPECTED.items()}
+        found = lines(
+            "go", "run", "-race", "-trimpath", ROOT / "tests/verdicts/ask.go", *digests, cwd=ROOT / "client/go"
+        )
+        assert dict(zip(EXPECTED, found)) == {
+            name: "undecided" if name in BEYOND_GO else status for name, status in EXPECTED.items()
+        }

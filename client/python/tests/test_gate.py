@@ -55,7 +55,7 @@ def test_an_untrusted_component_is_a_concern(ledger: quorate.Ledger, cluster: Cl
     assert authenticate(ledger, app).findings[0].concerns == ()
     cluster.run("untrust", COMPONENT, "--ledger", ledger.name)
     result = authenticate(ledger, app)
-    assert result
+    assert (bool(result), result.findings[0].status) == (False, "untrusted")
     (concern,) = result.findings[0].concerns
     assert (concern.component, concern.status) == (COMPONENT, "untrusted")
     assert "is untrusted" in concern.description

@@ -63,12 +63,12 @@ def test_a_file_and_its_record(ledger_name: str, tmp_path: Path, cluster: Cluste
         assert wrapper.authenticate_file(opened) == written
 
     command = ("--ledger", ledger_name, "--quiet")
-    cluster.run("authenticate", str(file), "--signer", "ci@example.org", *command)
-    for change, status in (("untrust", "untrusted"), ("unsupport", "unsupported")):
+    cluster.run("authenticate", str(file), *command)
+    for change, status in (("unsupport", "unsupported"), ("untrust", "untrusted")):
         cluster.run(change, str(file), "--signer", "security", *command)
         assert wrapper.authenticate_file(file) == {"error": f"it is recorded as {status} by security"}
     assert wrapper.verified_get(digest)["value"]["Size"] == "2.62 KB"
-    wrapper.notarize_file(file)
+    wrapper.notarize_file(file, retrust=True)
     assert wrapper.authenticate_file(file)["revision"] == 4
     assert wrapper.verified_get(digest, 1) == wrapper.verified_get(digest, revision=-3) == written
     assert wrapper.verified_get(digest, 5) == {"error": "it has no revision 5: the newest is 4"}
@@ -230,7 +230,7 @@ def test_any_value_is_trusted_unless_it_says_otherwise(ledger_name: str, cluster
 def test_the_second_record_of_a_commit_is_read_as_by_the_command_line(ledger: quorate.Ledger, repository: Path) -> None:
     wrapper = ImmudbWrapper()
     first = wrapper.notarize_git_repo(repository)["key"].encode()
-    (key,) = (entry.key for entry in ledger.scan() if entry.key != first)
+    (key,) = (entry.key for entry in ledger.scan() if entry.key not in (first, b"notary/indexed"))
     wrapper.notarize("ab" * 32, {"Status": "untrusted"})
     wrapper.verified_set(key, wrapper.verified_get(key)["value"] | {"Metadata": {"git.record": "AB" * 32}})
     assert wrapper.authenticate_git_repo(repository) == {"error": "it is recorded as untrusted by nobody"}
@@ -252,5 +252,5 @@ def test_the_subject_of_a_commit_has_no_carriage_return(ledger: quorate.Ledger, 
     git(repository, "commit", "-q", "--allow-empty", "--cleanup=verbatim", "-m", "four\r\n\r\nand more")
     wrapper = ImmudbWrapper()
     first = wrapper.notarize_git_repo(repository)["key"].encode()
-    (key,) = (entry.key for entry in ledger.scan() if entry.key != first)
+    (key,) = (entry.key for entry in ledger.scan() if entry.key not in (first, b"notary/indexed"))
     assert wrapper.verified_get(key)["value"]["Metadata"]["git.subject"] == "four"

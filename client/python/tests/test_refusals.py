@@ -107,8 +107,9 @@ def test_a_builder_records_again_but_cannot_lift(
             assert wrapper.authenticate_file(file)["revision"] == revision
 
         cluster.run("untrust", str(file), *as_operator)
-        for retrust in (False, True):
-            with pytest.raises(quorate.DeniedError, match="cannot lift") as denied:
-                wrapper.notarize_file(file, retrust=retrust)
-            assert denied.value.reason == "lift_denied"
+        with pytest.raises(quorate.RetrustRequiredError):
+            wrapper.notarize_file(file)
+        with pytest.raises(quorate.DeniedError, match="cannot lift") as denied:
+            wrapper.notarize_file(file, retrust=True)
+        assert denied.value.reason == "lift_denied"
         assert authenticate(quorate.Client(api_key=key).ledger(), file).findings[0].status == "untrusted"

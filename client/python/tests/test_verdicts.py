@@ -80,19 +80,11 @@ def test_a_range_is_recorded_and_findings_name_its_advisory(
         untrust(ledger, "pkg:npm/a@*", advisory="not an id")
 
 
-def test_a_repeated_build_does_not_lift_an_untrust_silently(
-    ledger_name: str, repository: Path, cluster: Cluster, caplog: pytest.LogCaptureFixture
-) -> None:
-    wrapper, untrust = ImmudbWrapper(), ("untrust", f"git://{repository}", "--ledger", ledger_name)
+def test_a_repeated_build_does_not_lift_an_untrust(ledger_name: str, repository: Path, cluster: Cluster) -> None:
+    wrapper = ImmudbWrapper()
     key = wrapper.notarize_git_repo(repository)["key"]
-    assert not caplog.text
-    cluster.run(*untrust)
+    cluster.run("untrust", f"git://{repository}", "--ledger", ledger_name)
     assert "untrusted" in wrapper.authenticate(key)["error"]
-    assert wrapper.notarize_git_repo(repository) == wrapper.authenticate(key)
-    assert "was untrusted" in caplog.text
-
-    cluster.run("notary", "settings", "--retrust", "explicit", "--ledger", ledger_name)
-    cluster.run(*untrust)
     with pytest.raises(quorate.RetrustRequiredError):
         wrapper.notarize_git_repo(repository)
     assert "error" in wrapper.authenticate_git_repo(repository)
@@ -102,7 +94,7 @@ def test_a_repeated_build_does_not_lift_an_untrust_silently(
 def test_the_wrappers_key_counts_before_it_has_a_record(ledger_name: str, repository: Path, cluster: Cluster) -> None:
     commit, ledger = f"git://{repository}", ("--ledger", ledger_name)
     cluster.run("untrust", f"hash:{_git.head(repository).key}", *ledger)
-    assert "stays untrusted" in cluster.run("notarize", commit, *ledger).stderr
+    assert "--retrust" in cluster.run("notarize", commit, *ledger, check=False).stderr
     assert cluster.run("authenticate", commit, *ledger, check=False).returncode == 4
 
 
@@ -114,7 +106,7 @@ def test_a_value_that_is_not_a_record_does_not_lift_an_untrust(ledger: quorate.L
         assert "does not lift" in wrapper.authenticate(key)["error"]
     with pytest.raises(ValueError, match="complete record"):
         wrapper.notarize(key, "text", retrust=True)
-    cluster.run("notarize", f"hash:{key}", "--ledger", ledger.name)
+    cluster.run("notarize", f"hash:{key}", "--retrust", "--ledger", ledger.name)
     assert wrapper.notarize(key, "text") == wrapper.authenticate(key)
 
 

@@ -116,7 +116,7 @@ fn a_signed_ledger_accepts_only_signing_keys_and_administrator_keys() {
     says(&operator, "hardening require-signatures _audit", 2, "is internal");
     ok(&signing, "notarize app.bin");
     ok(&operator, "untrust app.bin");
-    says(&ordinary, "notarize app.bin", 1, "accepts only signed writes");
+    says(&ordinary, "notarize app.bin --retrust", 1, "accepts only signed writes");
     assert_eq!(run(&ordinary, "authenticate app.bin").code, 4);
     for _ in 0..2 {
         ok(&operator, "put k v --if-absent --idempotency-key once --receipt k.proof");

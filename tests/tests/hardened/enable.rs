@@ -38,7 +38,7 @@ fn a_planted_administrator_key_does_not_survive_hardening() {
     let enable = format!("{ENABLE} --key {} --key operator/operator.crt", &bob_key[..16]);
     says(&alice, &format!("{enable} --yes"), 2, planted_key);
     let enable = format!("{enable} --revoke-others");
-    for shown in [planted_key, "node 1 at 127.0.0.1", "app if uri=spiffe://corp/app", "client: notary *"] {
+    for shown in [planted_key, "node 1 at 127.0.0.1", "app if uri=spiffe://corp/app", "client: builder *"] {
         says(&alice, &enable, 2, shown);
     }
     assert!(!cluster.path().join("recovery").exists());

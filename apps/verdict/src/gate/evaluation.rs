@@ -184,7 +184,10 @@ impl Requirements<'_> {
         decision.is_unknown = own.verdict.outcome() == Outcome::Unknown && !is_signed;
         if decision.is_unknown && policy.unknown == Action::Refuse {
             let or_sign = if policy.needs_signatures() { ", or sign it with cosign" } else { "" };
-            let next = format!("record it with `quorate notarize`{or_sign}");
+            // A file that was tampered with is unknown too, and recording it would make it trusted.
+            let next = format!(
+                "get it again from its publisher; only if you built it, record it with `quorate notarize`{or_sign}"
+            );
             let refusal = Refusal::new(Rule::Unknown, name, &own.reason, next);
             decision.refusals.extend(support.endorsement.is_none().then_some(refusal));
             return;

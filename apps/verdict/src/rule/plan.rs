@@ -122,6 +122,12 @@ impl Plan {
         let stored: Vec<_> = previous.iter().filter(is_stored).cloned().collect();
         self.store_aliases(artifact, &stored, drops_withdrawn);
         self.add_to_entries(artifact, Some(&previous));
+        // The view has lost the earlier records, whose claims a prediction needs.
+        if let Some(state) = self.view.records.get_mut(&artifact.sha256) {
+            for identity in previous.iter().filter(|identity| !stored.contains(identity)) {
+                add(&mut state.links, identity);
+            }
+        }
     }
 
     /// Stores the aliases of an artifact whose record stays as it is.
