@@ -307,7 +307,7 @@ go: build-all
 
 # Asks every interface about the same artifacts.
 agreement: build-console
-	client/python/check $(DEBUG)/quorate -k test_every_interface_agrees tests/agreement.py
+	client/python/check $(DEBUG)/quorate -o python_files=agreement.py -k test_every_interface_agrees
 
 # It uses the Python package and the Helm that `make python` and `make gateway` have installed, if they are there.
 COMPAT = $(addprefix PYTHON=,$(wildcard $(CARGO_TARGET_DIR)/python/venv/bin/python)) tests/compat/run.sh $(DEBUG)/quorate

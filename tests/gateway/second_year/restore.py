@@ -65,7 +65,8 @@ def check_before_the_acceptance(work, earlier):
     assert response.status_code == 503 and "rotate-log" in response.text, response.text
 
     # The loss is real: an untrust is gone, and the check for erased values detects the one that is back.
-    work.app.sh(f"quorate authenticate {earlier.recorded}")
+    assert "was restored" in work.app.sh(f"quorate authenticate {earlier.recorded}", code=4)
+    work.app.sh(f"quorate authenticate {earlier.recorded} --break-glass restore")
     with pytest.raises(AssertionError, match=f"reads the erased {earlier.person}"):
         checks.client_reads_nothing_erased(work)
 
