@@ -107,11 +107,15 @@ impl ImageReader {
         source: &RegistryImage,
         secrets: &PullSecrets<'_>,
     ) -> Result<Arc<Image>, Arc<Error>> {
-        let known = self.images.lock().unwrap_or_else(PoisonError::into_inner).get(&source.to_string());
-        if let Some(image) = known {
+        let known = || self.images.lock().unwrap_or_else(PoisonError::into_inner).get(&source.to_string());
+        if let Some(image) = known() {
             return Ok(image);
         }
         let secrets = secrets.get().await;
+        // An earlier read may have finished during that wait.
+        if let Some(image) = known() {
+            return Ok(image);
+        }
         let work = {
             let (registries, source, secrets) =
                 (Arc::clone(&self.registries), source.clone(), Arc::clone(&secrets));

@@ -336,6 +336,6 @@ async fn a_repeated_notarize_returns_the_first_result() {
         assert_eq!(result(at, key).await, first, "{key}");
     }
     assert_eq!(notary.post("POST authenticate", &app).await.json(200)["verdict"], "untrusted");
-    let other = json!({"artifacts": named("app"), "reason": "other"});
+    let other = json!({"artifacts": named("app"), "retrust": true, "reason": "other"});
     notarize(&notary, "lifts", &other).await.assert_problem(409, "idempotency_key_reused", "");
 }
