@@ -55,7 +55,7 @@ pub(super) async fn apply(kube: &Kubernetes, cluster: &QuorateCluster, client: &
 }
 
 pub(super) async fn create_ledgers(cluster: &QuorateCluster, client: &Client) -> Result<()> {
-    let ledgers = cluster.spec.ledgers.iter().map(|name| (name.clone(), None)).collect();
+    let ledgers = cluster.spec.ledgers.iter().cloned().collect();
     reconcile(client, &Declaration { ledgers, ..Declaration::default() }).await
 }
 
