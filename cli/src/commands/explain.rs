@@ -32,7 +32,7 @@ Advisories are shown with their ranges, also if the artifact is exempt from them
 a version range stands for the versions in it that the ledger knows.
 
 The command writes nothing, and exits with code 0 even if the artifact is refused. To stop a script,
-use `quorate authenticate --gate`.
+use `quorate authenticate`.
 
   quorate explain release.tar.gz
   quorate explain registry://registry.example/app:1.0 --gate gate.toml

@@ -22,12 +22,11 @@ pub(super) const LISTED: usize = 20;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Artifacts are hashed locally, and all of them are hashed before anything is written. Only their
-hash, name and size are recorded, along with any metadata that you supply.
+hashes, name, size and package URL are recorded, along with any metadata that you supply.
 
 SBOM components that already have a record keep it, so sbom://FILE never restores trust in a
-component. Notarizing any other untrusted artifact makes it trusted again and prints a warning,
-unless the ledger requires --retrust (see `quorate notary settings`). The role builder can never do
-that.
+component. If any other artifact is untrusted or unsupported, the command fails. To lift that
+status, a notary or an administrator adds --retrust.
 
 An SBOM adds to those that were attached earlier. `quorate retract` removes a wrong one.
 

@@ -24,8 +24,8 @@ pub(crate) use elsewhere::require_ledger_of_records;
 /// `unsupport` has the same arguments.
 pub(crate) const UNSUPPORT_HELP: &str = "\
 Appends a record with the status unsupported. `quorate authenticate` then fails for the artifact,
-and `quorate notarize` makes it trusted again. Artifacts are named as for `quorate untrust`, and do
-not need to have been notarized. The role builder can neither record nor lift this status.
+until `quorate notarize --retrust` lifts the status. Artifacts are named as for `quorate untrust`,
+and do not need to have been notarized. The role builder can neither record nor lift this status.
 
   quorate unsupport release-1.0.tar.gz --reason 'end of life'
   quorate unsupport pkg:npm/left-pad@1.1.0 --dry-run";

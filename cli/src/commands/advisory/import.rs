@@ -33,7 +33,7 @@ const CHANGES: [(&str, &str); 9] = [
 #[command(after_help = "\
 Writes only what differs from the ledger, so run it on every new copy of a feed. It follows modified
 and withdrawn advisories, including the vulnerabilities that an earlier import named. Narrowing or
-withdrawing an advisory needs the role notary or administrator; a builder only adds ranges.
+withdrawing an advisory needs --retrust, and the role notary or administrator.
 
 A bad record does not stop the others, but the exit code is 1. It is 4 if an --id is not found.
 
