@@ -16,7 +16,12 @@ impl Administrator {
     /// Checks the exit code and returns stderr.
     #[track_caller]
     fn run(&self, code: i32, line: &str) -> String {
-        let line = format!("{line} --cert @/a/operator/operator.crt --cert-key @/a/operator/operator.key");
+        // A command that contacts no node refuses credentials.
+        let line = if line.starts_with("init") || line.starts_with("certificates") {
+            line.to_owned()
+        } else {
+            format!("{line} --cert @/a/operator/operator.crt --cert-key @/a/operator/operator.key")
+        };
         let home = self.home.display().to_string();
         let words: Vec<String> = line.split(' ').map(|word| word.replace('@', &home)).collect();
         let output =
