@@ -370,7 +370,7 @@ release-test: setup-tests build-tools build-examples build-all
 compat-long: setup-tests build-all
 	$(COMPAT) --long
 
-PREVIOUS_RELEASE := 756c345
+PREVIOUS_RELEASE := 2e073e96
 PREVIOUS_BINARY := $(CARGO_TARGET_DIR)/previous/quorate-$(PREVIOUS_RELEASE)
 
 upgrade-test: build-all
@@ -453,7 +453,7 @@ simulation: build-examples
 	$(RELEASE)/examples/simulate --seed $(SEED) --runs $(SEEDS) --record $(CARGO_TARGET_DIR)/simulation-$(COMMIT).jsonl
 
 jepsen: build-tools
-	$(JEPSEN) run --hardened --seconds $(SECONDS_EACH) --seed $(SEED) --runs $(RUNS) --neighbours 12 --out $(CARGO_TARGET_DIR)/jepsen/$(COMMIT)
+	$(JEPSEN) run --seconds $(SECONDS_EACH) --seed $(SEED) --runs $(RUNS) --neighbours 12 --out $(CARGO_TARGET_DIR)/jepsen/$(COMMIT)
 	$(JEPSEN) summary $(CARGO_TARGET_DIR)/jepsen/$(COMMIT)
 
 # Compiles a copy of everything the first time.

@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 
-	"github.com/quorate/quorate/client/go/internal/apikey"
 	"github.com/quorate/quorate/client/go/internal/formats"
 	"github.com/quorate/quorate/client/go/internal/routing"
 	"github.com/quorate/quorate/client/go/internal/verify"
@@ -54,6 +53,9 @@ func (l *Ledger) Delete(ctx context.Context, key string, opts ...WriteOption) (*
 // Commit applies 1 to 4,096 writes of distinct keys atomically, and returns once they are certified. It follows the leader and
 // retries until the deadline, but for at most 7 minutes, and the transaction is applied at most once. After an error, nothing was
 // written unless the error matches [ErrOutcomeUnknown].
+//
+// The client signs the transaction with its API key, its login, or its Ed25519 or ECDSA P-256 certificate, so that no node can forge
+// a write in its name.
 func (l *Ledger) Commit(ctx context.Context, writes []Write, opts ...WriteOption) (*Committed, error) {
 	ctx, cancel := l.client.withTimeout(ctx)
 	defer cancel()
@@ -68,8 +70,11 @@ func (l *Ledger) Commit(ctx context.Context, writes []Write, opts ...WriteOption
 	if _, err := l.beginTrusting(ctx); err != nil {
 		return nil, err
 	}
-	call := &routing.Call{Route: routing.Leader}
-	committed, err := l.commit(ctx, call, request)
+	call, signed := &routing.Call{Route: routing.Leader}, &signedRequest{Request: request}
+	committed, err := l.commit(ctx, call, signed)
+	if signed.mayHaveRacedUpgrade(err) {
+		committed, err = l.commit(ctx, call, signed)
+	}
 	if err != nil && call.MayHaveRun && !isDecided(err) {
 		return nil, fmt.Errorf("%w; %w", err, ErrOutcomeUnknown)
 	}
@@ -104,10 +109,8 @@ func (l *Ledger) newRequest(ctx context.Context, writes []Write, opts []WriteOpt
 	return request, nil
 }
 
-func (l *Ledger) commit(ctx context.Context, call *routing.Call, request *formats.Request) (*Committed, error) {
+func (l *Ledger) commit(ctx context.Context, call *routing.Call, request *signedRequest) (*Committed, error) {
 	since := uint64(time.Now().Add(-clockSkew).UnixMicro())
-	var signer *apikey.Key
-	var signature []byte
 	writes, preconditions := encodeWrites(request.Writes), encodePreconditions(request.Preconditions)
 	// A login announces its key in the system ledger before it has a principal.
 	principal := l.client.options.Principal
@@ -121,15 +124,13 @@ func (l *Ledger) commit(ctx context.Context, call *routing.Call, request *format
 	s, got, err := exchange(ctx, l, call,
 		func(ctx context.Context, node pb.LedgerClient, s *session, opt grpc.CallOption) (*pb.CommitResponse, error) {
 			// The key can change only while no attempt can have been committed.
-			if key := call.Credentials.Key; key != signer {
-				signer, request.Author, signature = key, key.SignsAs, nil
-				if request.Author != "" {
-					signature = key.Sign(request.Message())
-				}
+			if err := request.sign(call.Credentials); err != nil {
+				return nil, err
 			}
 			return node.Commit(ctx, &pb.CommitRequest{
 				Ledger: l.name, IdempotencyKey: request.IdempotencyKey, NotAfter: request.NotAfter, Writes: writes,
-				Preconditions: preconditions, Wait: pb.Wait_WAIT_CERTIFIED, Signature: signature, TrustedSize: sizeOf(s.base),
+				Preconditions: preconditions, Wait: pb.Wait_WAIT_CERTIFIED, TrustedSize: sizeOf(s.base),
+				Signature: request.bySigningKey, AuthorSignature: request.byOtherKey,
 				MinCosigners: s.demand.Cosigners, Witnesses: s.demand.Witnesses, MinWitnesses: s.demand.MinWitnesses,
 			}, opt)
 		})
@@ -137,7 +138,7 @@ func (l *Ledger) commit(ctx context.Context, call *routing.Call, request *format
 		return nil, err
 	}
 	request.Author = cmp.Or(principal, request.Author)
-	tx, err := verify.Commit(s.checkpoint.Tree, request, since, got)
+	tx, err := verify.Commit(s.checkpoint.Tree, request.Request, since, got)
 	if errors.Is(err, verify.ErrOtherWrites) && got.Known {
 		// An earlier call may have sent the same values with other salts, so the digests do not decide.
 		if s, tx, err = l.transaction(ctx, tx.Index, true); err != nil {

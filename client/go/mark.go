@@ -26,7 +26,7 @@ var marks = map[Authority]string{Approve: "\x70\x81\x01", Lift: "\x70\x82\x01"}
 // The leader ends the salt of a transaction's metadata with a stamp, which says whether the author may approve.
 const ordinaryStamp, approverStamp = "qmrk\x01", "qmrk\x02"
 
-// Marking claims an authority for the puts of these keys. The leader rejects the transaction if its author lacks that authority.
+// Marking claims an authority for the puts of these keys. The cluster rejects the transaction if its author lacks that authority.
 func Marking(authority Authority, keys ...string) WriteOption {
 	return func(o *writeOptions) {
 		if o.marked == nil {

@@ -73,7 +73,7 @@ func WithCA(pem []byte) Option {
 	}
 }
 
-// WithAPIKey authenticates with the text of an API key. With a signing key, the client also signs each transaction.
+// WithAPIKey authenticates with the text of an API key. The key also signs each transaction.
 func WithAPIKey(key string) Option {
 	return func(o *options) { o.APIKey, o.Certificate = keyring.Fixed([]byte(key)), nil }
 }

@@ -19,11 +19,15 @@ type Transaction struct {
 	// Index is the position in the log. Indexes have gaps, because each block ends with a leaf that is not a transaction.
 	Index uint64
 	Time  time.Time
-	// Author is the principal that sent the request, according to the leader. It is empty if the metadata was not sent.
+	// Author is the principal that sent the request. It is the leader's claim unless the request was signed, and is empty if the
+	// metadata was not sent.
 	Author string
-	// SignedBy is the ID of the signing key whose signature was verified, which proves the author. It is empty if there is none.
-	SignedBy   string
-	Operations []Operation
+	// SignedBy is the ID of the key whose signature was verified. It is empty if there is none. A signing key also signs Author; for
+	// other keys, the replicas have checked that the key is the author's.
+	SignedBy string
+	// DeclaredUnsigned is true if an administrator had exempted the author's credential from signing.
+	DeclaredUnsigned bool
+	Operations       []Operation
 	// Checkpoint is what the transaction was proven under.
 	Checkpoint Checkpoint
 }
@@ -62,7 +66,10 @@ func newTransaction(tx *formats.Transaction, checkpoint *formats.Checkpoint) (Tr
 	if err != nil {
 		return Transaction{}, err
 	}
-	t := Transaction{Index: tx.Index, Time: fromMicros(tx.Time), Author: tx.Author, SignedBy: signer, Checkpoint: newCheckpoint(checkpoint)}
+	t := Transaction{
+		Index: tx.Index, Time: fromMicros(tx.Time), Author: tx.Author, SignedBy: signer, DeclaredUnsigned: tx.IsDeclaredUnsigned,
+		Checkpoint: newCheckpoint(checkpoint),
+	}
 	for _, write := range tx.Operations {
 		if !write.IsKnown() {
 			continue

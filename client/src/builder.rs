@@ -163,7 +163,7 @@ impl ClientBuilder {
     }
 
     /// Sets the key by which the cluster knows this client. It needs TLS. Takes the place of a
-    /// [certificate](Self::identity_pem). With a [signing key](ApiKey::signing_as), every transaction is signed.
+    /// [certificate](Self::identity_pem). Every transaction is signed with it.
     pub fn api_key(mut self, key: ApiKey) -> Self {
         self.identity = fixed(Identity::from_api_key(&key));
         self

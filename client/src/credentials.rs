@@ -7,6 +7,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use quorate_core::access::credential_id;
 use quorate_core::authorship::AuthorKey;
 use quorate_core::hardening::{AdminSignature, HardeningError};
@@ -25,12 +26,13 @@ use rustls_pki_types::pem::PemObject as _;
 use zeroize::Zeroizing;
 
 use crate::api_key::ApiKey;
+use crate::batch_signer::BatchSigner;
 use crate::error::{ConfigError, Error};
 use crate::expiry::ExpiringCredential;
 use crate::files::{read_list, read_text};
 
-const ADMIN_SCHEMES: [SignatureScheme; 2] =
-    [SignatureScheme::ED25519, SignatureScheme::ECDSA_NISTP256_SHA256];
+/// The signatures that replicas can verify.
+const SCHEMES: [SignatureScheme; 2] = [SignatureScheme::ED25519, SignatureScheme::ECDSA_NISTP256_SHA256];
 
 /// Why files cannot be reloaded. It is only ever shown in a warning.
 pub(crate) type LoadError = Box<dyn std::error::Error>;
@@ -151,7 +153,9 @@ pub(crate) fn read_roots([path]: &[PathBuf; 1]) -> Result<RootCertStore, LoadErr
 pub(crate) struct Identity {
     /// Presented in TLS handshakes, and signs administrative changes.
     certified: Option<Arc<CertifiedKey>>,
-    /// In whose name transactions are signed, and with which key.
+    /// Signs transactions, unless replicas cannot verify this type of key.
+    pub(crate) batches: Option<BatchSigner>,
+    /// Of a signing key, which signs each transaction separately and with the principal's name.
     pub(crate) author: Option<(String, AuthorKey)>,
 }
 
@@ -162,7 +166,10 @@ impl Identity {
             .map_err(|error| unusable("client key", error))?;
         let certified = CertifiedKey::from_der(chain, key, tls::config().crypto_provider())
             .map_err(|error| unusable("client certificate and key", error))?;
-        Ok(Self { certified: Some(Arc::new(certified)), author: None })
+        let public_key = certified.key.public_key().map(|key| Bytes::copy_from_slice(&key));
+        let batches = certified.key.choose_scheme(&SCHEMES).zip(public_key);
+        let batches = batches.map(|(key, public_key)| BatchSigner::new(key, public_key));
+        Ok(Self { certified: Some(Arc::new(certified)), batches, author: None })
     }
 
     pub(crate) fn from_api_key(key: &ApiKey) -> Result<Self, Error> {
@@ -178,9 +185,9 @@ impl Identity {
         Ok(Self::from_api_key(&read_text(path)?.parse()?)?)
     }
 
-    /// What remains without TLS: transactions are still signed, but no key is presented.
+    /// What remains without TLS: a signing key still signs, but no key is presented.
     pub(crate) fn without_tls(&self) -> Self {
-        Self { certified: None, author: self.author.clone() }
+        Self { certified: None, batches: None, author: self.author.clone() }
     }
 
     /// The DER of the key's `SubjectPublicKeyInfo`.
@@ -199,8 +206,7 @@ impl Identity {
                 "this change must be signed: use an operator certificate or an administrator's API key";
             return Err(Error::denied("operator_only", message));
         };
-        let Some((signer, public_key)) = certified.key.choose_scheme(&ADMIN_SCHEMES).zip(self.public_key())
-        else {
+        let Some((signer, public_key)) = certified.key.choose_scheme(&SCHEMES).zip(self.public_key()) else {
             return Err(unusable("client key", HardeningError::KeyType));
         };
         AdminSignature::sign(origin, now, subject, &public_key, |message| signer.sign(message))
@@ -208,6 +214,6 @@ impl Identity {
     }
 }
 
-fn unusable(what: &'static str, problem: impl ToString) -> Error {
+pub(crate) fn unusable(what: &'static str, problem: impl ToString) -> Error {
     ConfigError::Tls { what, problem: problem.to_string() }.into()
 }

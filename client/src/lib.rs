@@ -88,6 +88,7 @@
 // puts these together for one call, and `calls` has the calls themselves.
 mod api_key;
 mod archive;
+mod batch_signer;
 mod builder;
 mod calls;
 mod client;

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use quorate_core::answer::SentOperation;
 use quorate_core::authorship::WriteDigest;
+use quorate_core::batch::Nonce;
 use quorate_core::entry::{MAX_IDEMPOTENCY_KEY, MAX_KEY_LEN, MAX_OPS, Salt};
 use quorate_core::mark::Mark;
 use quorate_core::position::{Micros, Revision};
@@ -173,18 +174,19 @@ impl Transaction {
         self.writes.iter().any(|write| matches!(write, Write::Erase { .. }))
     }
 
-    /// Generates the salts and returns the idempotency key: they have to be the same when the request is sent again.
+    /// Generates the salts, and returns the idempotency key and the nonce of the signature: they have to be the same when the request is sent again.
     ///
     /// # Errors
     /// [`Error::InvalidArgument`] for a transaction that no server would accept; [`Error::Config`] without random
     /// numbers.
-    pub(crate) fn prepare(&mut self) -> Result<Vec<u8>, Error> {
+    pub(crate) fn prepare(&mut self) -> Result<(Vec<u8>, Nonce), Error> {
         self.check()?;
         let unsalted: Vec<&mut Option<Salt>> =
             self.writes.iter_mut().filter_map(Write::missing_salt).collect();
-        let (drawn, key) = random::salts_and_key(unsalted.len())?;
+        let (mut drawn, key) = random::salts_and_key(unsalted.len() + 1)?;
+        let nonce = drawn.remove(unsalted.len());
         unsalted.into_iter().zip(drawn).for_each(|(salt, drawn)| *salt = Some(drawn));
-        Ok(self.idempotency_key.clone().unwrap_or(key))
+        Ok((self.idempotency_key.clone().unwrap_or(key), nonce))
     }
 
     fn check(&self) -> Result<(), Error> {

@@ -1,16 +1,18 @@
 //! Signed requests: that the holder of a key asked for a transaction, whatever any node says (`docs/formats.md` §1.8).
 //!
-//! Contract: a [`Signer`] exists only if its key signed this request id, `not_after` and every write shown, for this author and a
-//! ledger of this name. The signature is kept in the transaction's meta, with one digest per write. So it can be verified without
-//! the values, after they were erased, and in a receipt that shows only some of the writes.
+//! Contract: a [`Signer`] exists only if its key signed `not_after` and every write shown, for a ledger of this name. A
+//! [`Statement`] also covers the author's name and the request id, whereas a [`BatchSignature`] leaves them to the replicas. The
+//! signature is kept in the transaction's meta, with one digest per write. So it can be verified without the values, after they
+//! were erased, and in a receipt that shows only some of the writes.
 //!
 //! Whose key it is, `_system` says ([`crate::access`]). Revisions and times are the cluster's, and not signed.
 
 use ed25519_dalek::{Signer as _, SigningKey};
-use prost::Message;
+use prost::{Message, bytes::Bytes};
 
 use crate::access::{ED25519_HEAD, credential_id};
 use crate::answer::IncludedTransaction;
+use crate::batch::{self, RootVerifier};
 use crate::entry::{OpKind, Operation, Salt, TransactionLeaf, value_digest};
 use crate::hash::{Hash, PRECONDITIONS_PREFIX, WRITE_PREFIX, sha256};
 use crate::key::ed25519;
@@ -51,8 +53,10 @@ impl WriteDigest {
         Self::new(OpKind::Erase, revision, &Hash::ZERO, key)
     }
 
-    pub(crate) const fn hash(&self) -> &Hash {
-        &self.0
+    /// One digest after the other, as metadata stores them.
+    #[must_use]
+    pub fn concat(writes: &[Self]) -> Vec<u8> {
+        writes.iter().flat_map(|write| *write.0.as_bytes()).collect()
     }
 
     /// The digest of the write that produced an operation.
@@ -118,7 +122,32 @@ pub fn preconditions_digest<'a>(preconditions: impl IntoIterator<Item = (&'a [u8
     hash_preconditions(&preconditions.into_iter().map(convert).collect::<Vec<_>>())
 }
 
-/// What an author signs.
+/// The digest of the parts of a request that its transaction does not show.
+///
+/// ```text
+/// H("request\n" ‖ digest of the preconditions 32 ‖ idempotency key)
+/// ```
+#[must_use]
+pub fn request_digest(preconditions: &Hash, idempotency_key: &[u8]) -> Hash {
+    sha256(&[b"request\n", preconditions.as_bytes(), idempotency_key])
+}
+
+/// The digest of a transaction outside `_system`. It executes at most once: until `not_after` its idempotency
+/// key is known, and afterwards it is too late.
+///
+/// ```text
+/// H("writes\n" ‖ request digest 32 ‖ not_after u64 ‖ write digests)
+/// ```
+#[must_use]
+pub fn writes_subject(request: &Hash, not_after: Micros, writes: &[WriteDigest]) -> Hash {
+    subject(request, not_after, &WriteDigest::concat(writes))
+}
+
+fn subject(request: &Hash, not_after: Micros, writes: &[u8]) -> Hash {
+    sha256(&[b"writes\n", request.as_bytes(), &not_after.to_be_bytes(), writes])
+}
+
+/// What the holder of a signing key signs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Statement<'a> {
     /// The ledger.
@@ -143,7 +172,7 @@ impl Statement<'_> {
     /// ```
     fn encode(&self) -> Vec<u8> {
         let [origin, author, writes] =
-            [self.origin.as_str().as_bytes(), self.author.as_bytes(), &self.write_digests()]
+            [self.origin.as_str().as_bytes(), self.author.as_bytes(), &WriteDigest::concat(&self.writes)]
                 .map(|part| sha256(&[part]));
         [
             CONTEXT,
@@ -157,21 +186,17 @@ impl Statement<'_> {
         .concat()
     }
 
-    fn write_digests(&self) -> Vec<u8> {
-        self.writes.iter().flat_map(|write| *write.0.as_bytes()).collect()
-    }
-
     /// The meta of the transaction, with a signature that is not verified here.
     #[must_use]
     pub fn meta(&self, public_key: &[u8], signature: &[u8]) -> SignedMeta {
         let signature = RequestSignature {
             origin: self.origin.as_str().to_owned(),
             preconditions: self.preconditions.as_bytes().to_vec(),
-            writes: self.write_digests(),
+            writes: WriteDigest::concat(&self.writes),
             public_key: public_key.to_vec(),
             signature: signature.to_vec(),
         };
-        SignedMeta { author: self.author.to_owned(), signature: Some(signature) }
+        SignedMeta { author: self.author.to_owned(), signature: Some(signature), ..SignedMeta::default() }
     }
 
     /// Verifies that an Ed25519 key signed this.
@@ -212,6 +237,12 @@ impl AuthorKey {
     pub fn sign(&self, statement: &Statement<'_>) -> [u8; 64] {
         self.0.sign(&statement.encode()).to_bytes()
     }
+
+    /// Signs a batch of requests.
+    #[must_use]
+    pub fn sign_batch(&self, tree: &batch::BatchTree) -> [u8; 64] {
+        self.0.sign(&tree.message()).to_bytes()
+    }
 }
 
 /// A [`TransactionMeta`](crate::receipt::TransactionMeta) with its signature. Unverified.
@@ -220,9 +251,65 @@ pub struct SignedMeta {
     /// The principal that sent the request.
     #[prost(string, tag = "1")]
     pub author: String,
-    /// `None` if the request was not signed.
+    /// The signature of a signing key.
     #[prost(message, optional, tag = "2")]
     pub signature: Option<RequestSignature>,
+    /// The signature of any other key.
+    #[prost(message, optional, tag = "7")]
+    pub batch: Option<BatchSignature>,
+    /// Whether the author's credential was declared unsigned. A leader could have forged such a transaction, so its author must not
+    /// count towards a verdict.
+    #[prost(bool, tag = "8")]
+    pub unsigned: bool,
+}
+
+/// The signature of a [batch], and the parts of one request that its transaction does not show. Unverified.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct BatchSignature {
+    /// The ledger's origin at that time.
+    #[prost(string, tag = "1")]
+    pub origin: String,
+    /// The [`request_digest`], 32 bytes.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub request: Bytes,
+    /// One [`WriteDigest`] after the other, 32 bytes each.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub writes: Bytes,
+    /// The DER of a `SubjectPublicKeyInfo`.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub public_key: Bytes,
+    /// The signature of the batch's root.
+    #[prost(bytes = "bytes", tag = "5")]
+    pub signature: Bytes,
+    /// The nonce of the request's [leaf](batch::leaf), 16 bytes.
+    #[prost(bytes = "bytes", tag = "6")]
+    pub nonce: Bytes,
+    /// The hashes from that leaf to the root, 32 bytes each.
+    #[prost(bytes = "bytes", tag = "7")]
+    pub path: Bytes,
+}
+
+impl BatchSignature {
+    /// Verifies that the key signed [`Self::request`] and [`Self::writes`] for this ledger and deadline, and returns its ID. The
+    /// caller must compare those fields with the request.
+    ///
+    /// # Errors
+    /// [`SignatureError`].
+    pub fn verify(
+        &self,
+        origin: &Origin,
+        not_after: Micros,
+        verifier: &mut RootVerifier,
+    ) -> Result<Hash, SignatureError> {
+        let request = Hash::try_from(&*self.request).map_err(|_| SignatureError::Malformed("request"))?;
+        let nonce = (*self.nonce).try_into().map_err(|_| SignatureError::Malformed("nonce"))?;
+        let leaf = batch::leaf(&nonce, origin, &subject(&request, not_after, &self.writes));
+        let root = batch::root(leaf, &self.path).ok_or(SignatureError::Malformed("path"))?;
+        match verifier.verify(&root, &self.public_key, &self.signature) {
+            true => Ok(credential_id(&self.public_key)),
+            false => Err(SignatureError::Invalid),
+        }
+    }
 }
 
 /// A signature, and the parts of its [`Statement`] that are not in the leaf. Unverified.
@@ -282,15 +369,17 @@ impl SignedMeta {
         leaf: &TransactionLeaf,
         operations: impl IntoIterator<Item = (u32, &'a Operation)>,
     ) -> Result<Option<Signer>, SignatureError> {
-        let Some(signed) = &self.signature else { return Ok(None) };
-        let origin = Origin::parse(&signed.origin).map_err(|_| SignatureError::Malformed("origin"))?;
+        let (origin, writes) = match (&self.signature, &self.batch) {
+            (None, None) => return Ok(None),
+            (Some(signed), _) => (&signed.origin, &*signed.writes),
+            (None, Some(signed)) => (&signed.origin, &*signed.writes),
+        };
+        let origin = Origin::parse(origin).map_err(|_| SignatureError::Malformed("origin"))?;
         // Not the cluster: a restored one has another origin, and keeps the signatures of its history.
         if origin.ledger() != ledger {
             return Err(SignatureError::OtherLedger(origin.ledger().clone()));
         }
-        let preconditions =
-            Hash::try_from(&*signed.preconditions).map_err(|_| SignatureError::Malformed("preconditions"))?;
-        let (digests, []) = signed.writes.as_chunks() else {
+        let (digests, []) = writes.as_chunks() else {
             return Err(SignatureError::Malformed("writes"));
         };
         let writes: Vec<_> = digests.iter().map(|digest| WriteDigest(Hash::new(*digest))).collect();
@@ -301,9 +390,17 @@ impl SignedMeta {
             return Err(SignatureError::OtherWrites);
         }
         let TransactionLeaf { request_id, not_after, .. } = *leaf;
-        let statement =
-            Statement { origin, author: &self.author, request_id, not_after, preconditions, writes };
-        statement.verify(&signed.public_key, &signed.signature).map(Some)
+        if let Some(signed) = &self.signature {
+            let preconditions = Hash::try_from(&*signed.preconditions)
+                .map_err(|_| SignatureError::Malformed("preconditions"))?;
+            let statement =
+                Statement { origin, author: &self.author, request_id, not_after, preconditions, writes };
+            return statement.verify(&signed.public_key, &signed.signature).map(Some);
+        }
+        let verify =
+            |signed: &BatchSignature| signed.verify(&origin, not_after, &mut RootVerifier::default());
+        let key_id = self.batch.as_ref().map(verify).transpose()?;
+        Ok(key_id.map(|key_id| Signer { author: self.author.clone(), origin, key_id }))
     }
 }
 
@@ -332,7 +429,7 @@ impl Signer {
         )
     }
 
-    /// The name under which it signed.
+    /// The author's name. Only a signing key signs it; for other keys, the replicas have checked that the key is this author's.
     #[must_use]
     pub fn author(&self) -> &str {
         &self.author

@@ -70,6 +70,7 @@ impl BlockHeader {
 }
 
 /// The secret key with which a node signs the blocks it proposes. Wiped when dropped, never printed.
+#[derive(Clone)]
 pub struct BlockKey {
     secret: SigningKey,
 }
@@ -96,7 +97,12 @@ impl BlockKey {
     /// Proves possession of this key to whoever registers the node. Deterministic.
     #[must_use]
     pub fn possess(&self, statement: &NodeStatement) -> [u8; 64] {
-        self.secret.sign(&statement.bytes()).to_bytes()
+        self.sign_statement(&statement.bytes())
+    }
+
+    /// A statement starts with a text that names its kind, and is longer than the hash of a block.
+    pub(crate) fn sign_statement(&self, statement: &[u8]) -> [u8; 64] {
+        self.secret.sign(statement).to_bytes()
     }
 }
 
@@ -123,6 +129,10 @@ impl BlockPublicKey {
     #[must_use]
     pub fn as_bytes(&self) -> &[u8; 32] {
         self.0.as_bytes()
+    }
+
+    pub(crate) fn verify_statement(&self, statement: &[u8], signature: &[u8]) -> bool {
+        signature.try_into().is_ok_and(|signature| crate::key::ed25519::verify(&self.0, statement, signature))
     }
 }
 

@@ -13,10 +13,10 @@
 //! | to | look at |
 //! |---|---|
 //! | decide whether to trust a checkpoint | [`checkpoint`], [`note`], [`key`], [`policy`], [`agreement`], [`epochs`] |
-//! | verify an answer, a receipt, evidence | [`answer`], [`receipt`], [`authorship`], [`evidence`] |
+//! | verify an answer, a receipt, evidence | [`answer`], [`receipt`], [`authorship`], [`batch`], [`evidence`] |
 //! | hash, build and verify the log's tree | [`hash`], [`tree`], [`proof`] |
 //! | hash, build and verify the state's tree | [`state_tree`] |
-//! | read what a ledger stores | [`entry`], [`block`], [`access`], [`login`], [`frozen`], [`dropped`], [`lineage`], [`restore`], [`nodes`], [`possession`] |
+//! | read what a ledger stores | [`entry`], [`block`], [`access`], [`login`], [`features`], [`frozen`], [`dropped`], [`lineage`], [`restore`], [`nodes`], [`possession`] |
 //! | sign and verify administrative changes | [`hardening`] |
 //! | decide which writes need the right to replace, or a signature | [`seal`] |
 //! | make a transaction conditional | [`precondition`] |
@@ -34,6 +34,7 @@ pub mod access;
 pub mod agreement;
 pub mod answer;
 pub mod authorship;
+pub mod batch;
 pub mod block;
 pub mod checkpoint;
 pub mod display;
@@ -41,6 +42,7 @@ pub mod dropped;
 pub mod entry;
 pub mod epochs;
 pub mod evidence;
+pub mod features;
 pub mod frozen;
 pub mod hardening;
 pub mod hash;

@@ -34,7 +34,7 @@ services:
     entrypoint: [/bin/sh, -ec]
     command:
       - |
-        test -e cluster/client || quorate init --hardened --name compose.example/quorate --out cluster \
+        test -e cluster/client || quorate init --name compose.example/quorate --out cluster \
           --data-dir /var/lib/quorate/data --node 1=node-1 --node 2=node-2 --node 3=node-3
         install -D -m 0644 -t cluster/gateway cluster/client/authority.crt cluster/client/*.policy
     volumes:

@@ -98,16 +98,23 @@ impl Nodes {
     }
 
     /// Starts a cluster with short logs, on disks of its own where they can be had. The previous release founds it, if there is one.
-    pub fn start_for_faults(machines: &Arc<Machines>, count: u64, hardened: bool) -> Self {
+    pub fn start_for_faults(machines: &Arc<Machines>, count: u64) -> Self {
         let mut nodes = Self::prepare(machines, 1..=count, |out| {
             let mut init = Command::new(machines.previous.as_ref().unwrap_or(&machines.quorate));
             init.args(["init", "--name", "test.example/cluster", "--out"]).arg(out);
-            init.args(hardened.then_some("--hardened"));
             init
         });
         nodes.older = (1..=count).filter(|_| machines.previous.is_some()).collect();
         (1..=count).for_each(|id| nodes.equip(id));
         nodes.started()
+    }
+
+    /// Takes the upgrade step in a cluster that the previous release founded, once all nodes are of the present release.
+    ///
+    /// # Errors
+    /// The command does not succeed.
+    pub fn harden(&self) -> Result<(), String> {
+        self.operator.insist("hardening enable --recovery-dir recovery --yes").map(drop)
     }
 
     /// Makes it a closed cluster whose proofs are public, once all nodes are of the present release.

@@ -71,10 +71,6 @@ pub struct Arguments {
     #[arg(long, value_delimiter = ',')]
     faults: Vec<Kind>,
 
-    /// Create a hardened cluster, in which changes of members and keys, and erasures, are signed
-    #[arg(long)]
-    hardened: bool,
-
     /// Ask for reads that may be stale. Such a run has to be found invalid: it shows that the judge sees them
     #[arg(long)]
     stale_reads: bool,
@@ -100,12 +96,6 @@ const SHOWN: usize = 10;
 
 /// Runs every seed that is not recorded yet.
 pub async fn run(machines: &Arc<Machines>, arguments: &Arguments) -> ExitCode {
-    if arguments.hardened && machines.previous.is_some() {
-        eprintln!(
-            "error: the previous release creates the cluster, and cannot harden it: omit --hardened or --previous"
-        );
-        return ExitCode::from(2);
-    }
     let mut is_valid = true;
     for seed in arguments.seed..arguments.seed + arguments.runs {
         let out = arguments.out.join(format!("seed-{seed}"));
@@ -122,7 +112,7 @@ pub async fn run(machines: &Arc<Machines>, arguments: &Arguments) -> ExitCode {
 /// One run; whether it is valid.
 async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &Path) -> bool {
     let (commit, kinds) = (commit(), kinds(machines, arguments));
-    let mut nodes = Nodes::start_for_faults(machines, arguments.nodes, arguments.hardened);
+    let mut nodes = Nodes::start_for_faults(machines, arguments.nodes);
     let all = nodes.cluster.client("trust");
     let recorder = Arc::new(Recorder::default());
     let connections = connections(&nodes, &all, arguments.clients);
@@ -143,6 +133,9 @@ async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &P
         let mut bed = Processes::new(&mut nodes);
         nemesis::run(&mut bed, &upgrade, &recorder, &mut timeline).await?;
         bed.nodes.close()?;
+        if machines.previous.is_some() {
+            bed.nodes.harden()?;
+        }
         guards = Some((Promises::start(bed.nodes, seed, &recorder), Strangers::start(bed.nodes, &recorder)));
         nemesis::run(&mut bed, &steps, &recorder, &mut timeline).await
     };
@@ -164,7 +157,7 @@ async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &P
     match healed {
         Ok(()) => {
             findings.wrong.extend(compare(&nodes, &all, &operations, followers).await);
-            findings.wrong.extend(arguments.hardened.then(|| audit_authority(&nodes)).and_then(Result::err));
+            findings.wrong.extend(audit_authority(&nodes).err());
             let active = seconds - idle_seconds(steps, &timeline);
             findings.doubts.extend(coverage::doubts(&operations, active, healed_at, &kinds, steps));
             let unchecked = promises::KINDS.iter().filter(|kind| !promised.kept.contains_key(*kind));
@@ -185,7 +178,7 @@ async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &P
         "verdict": verdict, "commit": commit, "seed": seed, "seconds": seconds, "nodes": arguments.nodes,
         "operations": operations.len(), "answers": answers(&operations), "faults": happened(steps),
         "wrong": findings.wrong, "doubts": findings.doubts, "promises_kept": promised.kept,
-        "timeline": as_json(&timeline), "hardened": arguments.hardened,
+        "timeline": as_json(&timeline),
     });
     fs::write(out.join(VERDICT), format!("{document:#}\n")).expect("the verdict can be written");
     println!("{title}: {}", out.display());

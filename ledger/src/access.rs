@@ -1,9 +1,8 @@
 //! Who may write what, as `_system` says it.
 //!
-//! Contract: [`Access`] is a function of the documents, and judges by them and by the time of the block alone. The node that
-//! proposes a request vouches for its author, as it does for its time; `credential` says by which key the author is known. Who has
-//! a signing key is not taken on the proposer's word: each replica verifies the [signature](crate::signatures). In an
-//! open cluster everybody may write. What clients read is judged by each node's interface, with the same tables.
+//! Contract: [`Access`] is a function of the documents, and judges by them and by the time of the block alone. `credential` says by
+//! which key a request's author is known, and [`crate::signed_writes`] checks that this key made the request. In an open cluster
+//! everybody may write. What clients read is judged by each node's interface, with the same tables.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,7 +15,7 @@ use quorate_core::{
         ACCESS_KEY, AccessRecord, CLUSTER, CREDENTIAL_PREFIX, CredentialRecord, Grant, LEDGER_PREFIX,
         OPERATOR, PRINCIPAL_PREFIX, PrincipalRecord, REVOCATION_PREFIX, RevocationRecord, Right, Role,
     },
-    authorship::{SignatureError, SignedMeta},
+    authorship::SignatureError,
     hardening::{HardeningError, HardeningRecord},
     hash::Hash,
     login::{
@@ -99,7 +98,7 @@ pub enum Denial {
          list` shows it)"
     )]
     Unsigned { principal: String },
-    #[error("the request is not signed with a signing key of {principal}")]
+    #[error("the request is not signed with a key that may sign for {principal}")]
     NotSigningKey { principal: String },
     #[error(transparent)]
     Signature(#[from] SignatureError),
@@ -156,6 +155,12 @@ impl Access {
         self.hardening.as_deref()
     }
 
+    /// Whether every write must be [signed by its author](crate::signed_writes).
+    #[must_use]
+    pub fn has_signed_writes(&self) -> bool {
+        self.hardening().is_some_and(|hardening| hardening.signed_writes)
+    }
+
     #[must_use]
     pub fn principals(&self) -> &BTreeMap<String, PrincipalRecord> {
         &self.principals
@@ -185,6 +190,11 @@ impl Access {
         record.is_some_and(|record| record.revoked) || self.revocations.contains(key)
     }
 
+    /// Whether a principal writes only with its signing keys.
+    pub(crate) fn must_use_signing_key(&self, principal: &str) -> bool {
+        self.signers.contains(principal)
+    }
+
     /// Whether a principal had to sign before a restore, and has had no key since. It must not write unsigned in the meantime.
     #[must_use]
     pub fn awaits_signing_key(&self, principal: &str) -> bool {
@@ -209,11 +219,22 @@ impl Access {
         self.logins.keys().filter_map(|key| self.login(key))
     }
 
-    /// The login of a key that is not registered. A renewal replaces the earlier login, which may have had other principals.
+    /// The login by token of a key that is not registered. A renewal replaces the earlier login, which may have had other principals.
     #[must_use]
     pub fn login(&self, key: &Hash) -> Option<&LoginRecord> {
-        let logins = self.logins.get(key).filter(|_| !self.credentials.contains_key(key))?;
-        logins.values().max_by_key(|login| login.expires_at)
+        self.logins_of(key).filter(|login| !login.by_certificate).max_by_key(|login| precedence(login))
+    }
+
+    /// The login by which replicas know a key: that of a token, or else that of a certificate.
+    #[must_use]
+    pub fn author_login(&self, key: &Hash) -> Option<&LoginRecord> {
+        self.logins_of(key).max_by_key(|login| (!login.by_certificate, precedence(login)))
+    }
+
+    /// All logins of a key that is not registered, including those that a renewal has replaced.
+    pub(crate) fn logins_of(&self, key: &Hash) -> impl Iterator<Item = &LoginRecord> + use<'_> {
+        let logins = self.logins.get(key).filter(|_| !self.credentials.contains_key(key));
+        logins.into_iter().flat_map(BTreeMap::values)
     }
 
     /// Whether everybody may announce a key: there are tokens that do not name theirs.
@@ -293,7 +314,16 @@ impl Access {
     /// # Errors
     /// [`BadCredential`].
     pub fn owner(&self, credential: &Hash, now: Micros) -> Result<&str, BadCredential> {
-        let (principal, expires_at) = match (self.credentials.get(credential), self.login(credential)) {
+        self.owner_by(credential, self.login(credential), now)
+    }
+
+    fn owner_by<'a>(
+        &'a self,
+        credential: &Hash,
+        login: Option<&'a LoginRecord>,
+        now: Micros,
+    ) -> Result<&'a str, BadCredential> {
+        let (principal, expires_at) = match (self.credentials.get(credential), login) {
             _ if self.revocations.contains(credential) => return Err(BadCredential::Revoked),
             (Some(record), _) if record.revoked => return Err(BadCredential::Revoked),
             (Some(record), _) => (&record.principal, record.expires_at),
@@ -309,7 +339,7 @@ impl Access {
     /// Whose credential this is, also if it was revoked or has expired.
     #[must_use]
     pub fn registered_to(&self, credential: &Hash) -> Option<&str> {
-        let login = || Some(&self.logins.get(credential)?.values().next()?.principal);
+        let login = || Some(&self.login(credential)?.principal);
         self.credentials.get(credential).map(|record| &record.principal).or_else(login).map(String::as_str)
     }
 
@@ -389,7 +419,7 @@ impl Access {
         }
         let principal = || request.author.clone();
         // Readers take the author from the meta.
-        let meta = SignedMeta::read(&request.meta)?;
+        let meta = signatures::SigningKeyMeta::of(request)?;
         if meta.author != request.author {
             return Err(SignatureError::Malformed("author").into());
         }
@@ -411,8 +441,8 @@ impl Access {
         }
         let principal = || request.author.clone();
         let key = Hash::try_from(&*request.credential).map_err(|_| BadCredential::Unknown);
-        let login = key.ok().and_then(|key| self.login(&key));
-        match key.and_then(|key| self.owner(&key, time)) {
+        let login = key.ok().and_then(|key| self.author_login(&key));
+        match key.and_then(|key| self.owner_by(&key, login, time)) {
             Ok(owner) if owner == request.author => Ok(()),
             Ok(_) if login.is_some_and(|login| login.other_principals.contains(&request.author)) => Ok(()),
             Ok(owner) => Err(Denial::OtherOwner { principal: principal(), owner: owner.to_owned() }),
@@ -446,6 +476,11 @@ impl Access {
         let whole = |grant: &Grant| grant.key_prefix.is_empty() && grant.allows(Right::Replace, ledger);
         is_cluster(principal) || self.grants(principal).iter().any(whole)
     }
+}
+
+/// A login from before the cluster had signed writes must not hide an attested one, which may end sooner.
+const fn precedence(login: &LoginRecord) -> (bool, u64) {
+    (!login.attestations.is_empty(), login.expires_at)
 }
 
 /// Whether a name stands for the cluster itself, or for who has a certificate of its authority.

@@ -10,11 +10,13 @@
 //! stops the node: a newer version knows what it changes, and ignoring it would make this replica diverge.
 //! A [hardened](crate::hardening) cluster rejects such a document instead, and its changes of access hold from the next request on.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{cell::RefCell, collections::BTreeMap, sync::Arc};
 
 use quorate_core::{
     access::{ANONYMOUS, CLUSTER},
+    batch::RootVerifier,
     entry::{EntryError, MAX_LEDGERS_PER_BLOCK, MAX_NOT_AFTER, request_id},
+    hardening::HardeningError,
     hash::Hash,
     name::{ClusterId, ClusterOrigin, LedgerName},
     position::{BlockHeight, Epoch, LogIndex, Micros},
@@ -34,6 +36,7 @@ use crate::{
     registry::{CosignerSet, Registry},
     renewal,
     seals::SealCheck,
+    signed_writes,
     state_tree::{StateTree, StateTrees},
     system::{self, NamedLedgers, NotCommitted, SystemChange, SystemRules},
     view::{ClusterState, LeafSource, LedgerHead, LedgerId, Settings, View},
@@ -72,6 +75,8 @@ struct Work<'a, V: LeafSource> {
     requests: BTreeMap<&'a str, Vec<(usize, &'a Request)>>,
     /// By position in the block.
     ids: Vec<RequestIds>,
+    /// The requests of a batch share a signature.
+    roots: RefCell<RootVerifier>,
     time: Micros,
     /// The state of the cluster before the block, by which its requests are judged.
     before: ClusterState,
@@ -131,7 +136,8 @@ where
             view,
             state_trees,
             requests: BTreeMap::new(),
-            ids: block.requests.iter().map(RequestIds::of).collect(),
+            ids: block.requests.iter().map(|request| RequestIds::of(request, &before.access)).collect(),
+            roots: RefCell::default(),
             time: Micros::new(block.time),
             after: before.clone(),
             before,
@@ -185,9 +191,10 @@ where
         };
         let mut signed = Signed::No;
         if self.before.features >= features::ACCESS || self.is_hardened() {
-            if let Some(Earlier::Known(index)) = self.ids[position].without_name.map(|id| ledger.earlier(&id))
-            {
-                return Ok(Judged::Done(RequestOutcome::Known { index }));
+            for id in self.ids[position].others() {
+                if let Earlier::Known(index) = ledger.earlier(id) {
+                    return Ok(Judged::Done(RequestOutcome::Known { index }));
+                }
             }
             signed = match self.check_author(request, ledger) {
                 Ok(signed) => signed,
@@ -264,7 +271,16 @@ where
             return Ok(Signed::No);
         }
         let view = self.after.system_view(self.origin());
-        hardening::authorise_writes(&view, request, ledger.name(), ledger.time())
+        if !view.has_signed_writes() {
+            return hardening::authorise_writes(&view, request, ledger.name(), ledger.time());
+        }
+        // The request was deduplicated under the names that its login had before this block.
+        let is_new_name = !login_names(&self.before.access, request).any(|name| *name == request.author);
+        if is_new_name && login_names(access, request).next().is_some() {
+            return Err(HardeningError::StaleLogin { author: request.author.clone() }.into());
+        }
+        let roots = &mut self.roots.borrow_mut();
+        signed_writes::authorise((access, &view), request, ledger.name(), ledger.time(), roots)
     }
 
     /// How many of the ledger records that a first transaction leaves out have been renewed.
@@ -341,7 +357,7 @@ where
             let mut ledger = OpenLedger::new(self.view, head, false, self.time);
             let requests = self.requests.remove(name).unwrap_or_default();
             let ids = requests.iter().map(|(position, _)| &self.ids[*position]);
-            ledger.look_up(ids.flat_map(|ids| ids.own.iter().chain(&ids.without_name)).copied().collect())?;
+            ledger.look_up(ids.flat_map(|ids| ids.own.iter().chain(ids.others())).copied().collect())?;
             ledger.prepare(self.state_trees, &requests);
             self.ledgers.insert(ledger.id(), ledger);
         }
@@ -430,14 +446,32 @@ struct RequestIds {
     /// The one it had if it was sent before its author had a name: a client that gets a credential between two attempts sends the
     /// second one under another name.
     without_name: Option<Hash>,
+    /// Those under the other principals of its login. A signature does not name the author, so a leader could otherwise repeat the
+    /// request as each of them.
+    of_login: Vec<Hash>,
 }
 
 impl RequestIds {
-    fn of(request: &Request) -> Self {
-        let id = |author| request_id(author, &request.idempotency_key);
+    fn of(request: &Request, access: &Access) -> Self {
+        let id = |author: &str| request_id(author, &request.idempotency_key);
         let has_name = ![ANONYMOUS, CLUSTER].contains(&request.author.as_str());
-        Self { own: id(&request.author), without_name: has_name.then(|| id(ANONYMOUS).ok()).flatten() }
+        let others = login_names(access, request).filter(|name| **name != request.author);
+        Self {
+            own: id(&request.author),
+            without_name: has_name.then(|| id(ANONYMOUS).ok()).flatten(),
+            of_login: others.filter_map(|name| id(name).ok()).collect(),
+        }
     }
+
+    fn others(&self) -> impl Iterator<Item = &Hash> {
+        self.without_name.iter().chain(&self.of_login)
+    }
+}
+
+/// In a cluster with signed writes, the principals of all logins of a request's key.
+fn login_names<'a>(access: &'a Access, request: &Request) -> impl Iterator<Item = &'a String> + use<'a> {
+    let key = Hash::try_from(&*request.credential).ok().filter(|_| access.has_signed_writes());
+    key.into_iter().flat_map(|key| access.logins_of(&key)).flat_map(|login| login.principals())
 }
 
 /// The rejection of a request that can have no id.

@@ -10,14 +10,21 @@
 //!
 //! **A new feature** is a new last entry of [`Features::KNOWN`].
 
+use prost::Message as _;
+pub use quorate_core::features::{FEATURES_KEY, FeaturesRecord, SIGNED_WRITES};
 use quorate_core::{
     dropped::DROPPED_PREFIX,
-    hardening::{ADMIN_SIGNATURE_KEY, HARDENING_KEY},
+    hardening::{ADMIN_SIGNATURE_KEY, HARDENING_KEY, HardeningRecord},
     name::LedgerName,
     restore::RESTORE_KEY,
 };
 
-use crate::{access, block::Request, registry::has_moved_node, signatures};
+use crate::{
+    access,
+    block::{Request, Write},
+    registry::has_moved_node,
+    signatures,
+};
 
 /// Something that requests can hold since some release.
 #[derive(Debug, Clone, Copy)]
@@ -58,6 +65,7 @@ impl Features {
         Feature { name: "single sign-on", is_in: access::needs_single_sign_on },
         Feature { name: "dropped ledgers", is_in: drops_a_ledger },
         Feature { name: "hardening and the role builder", is_in: needs_hardening },
+        Feature { name: "signed writes", is_in: needs_signed_writes },
     ]);
 
     /// The features of another release, to see how that one and this one get along.
@@ -92,13 +100,10 @@ fn needs_hardening(request: &Request) -> bool {
     writes_new_record || access::grants_builder(request) || access::has_client_options(request)
 }
 
-/// Key of the [`FeaturesRecord`].
-pub const FEATURES_KEY: &[u8] = b"features";
-
-/// The document by which a cluster begins to use features.
-#[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct FeaturesRecord {
-    /// Number of the newest feature that blocks may hold from now on; never falls.
-    #[prost(uint32, tag = "1")]
-    pub newest: u32,
+fn needs_signed_writes(request: &Request) -> bool {
+    let enables = |write: &Write| {
+        let record = write.put.as_ref().filter(|_| write.key == HARDENING_KEY);
+        record.is_some_and(|put| HardeningRecord::decode(put.value.clone()).is_ok_and(|it| it.signed_writes))
+    };
+    request.ledger == LedgerName::SYSTEM && request.writes.iter().any(enables)
 }

@@ -6,7 +6,7 @@
 use prost::{Message as _, bytes::Bytes};
 use quorate_core::{
     access::{ANONYMOUS, CLUSTER, OPERATOR, Right},
-    authorship::{SignatureError, SignedMeta},
+    authorship::SignatureError,
     hardening::{
         AdminMeta, AdminSignature, HardeningError, RecordWrite, SystemTransaction, SystemView,
         request_digest, writes_subject,
@@ -50,8 +50,8 @@ pub(crate) fn authorise_records(
     Ok(is_signed)
 }
 
-/// Checks the authority for a request to any other ledger. Its credential, its roles and the signature of a signing key have been
-/// checked already.
+/// Checks the authority for a request to any other ledger, until the cluster has [signed writes](crate::signed_writes). Its
+/// credential, its roles and the signature of a signing key have been checked already.
 pub(crate) fn authorise_writes(
     view: &SystemView<'_>,
     request: &Request,
@@ -59,12 +59,10 @@ pub(crate) fn authorise_writes(
     time: Micros,
 ) -> Result<Signed, Denial> {
     let admin_key = verify_admin_signature(view, request, ledger)?;
-    let has_request_signature = SignedMeta::read(&request.meta)?.signature.is_some();
+    let has_request_signature = signatures::SigningKeyMeta::of(request)?.signature.is_some();
     let signing_key = Hash::try_from(&*request.credential).ok().filter(|_| has_request_signature);
     if request.writes.iter().any(|write| write.erase.is_some()) {
-        let key = admin_key.or(signing_key).ok_or_else(unsigned_erasure)?;
-        check_administrator(view, request, &key, time)?;
-        check_erasures(view, request, ledger)?;
+        check_erasure(view, request, ledger, admin_key.or(signing_key), time)?;
         return Ok(Signed::Yes);
     }
     if ledger.is_system() {
@@ -111,7 +109,7 @@ pub fn admin_meta(
 }
 
 /// Returns the key of the administrator's signature in the metadata, if there is one.
-fn verify_admin_signature(
+pub(crate) fn verify_admin_signature(
     view: &SystemView<'_>,
     request: &Request,
     ledger: &LedgerName,
@@ -137,7 +135,7 @@ fn check_administrator(
     check_author(request, view.administrator(key, time)?)
 }
 
-fn check_author(request: &Request, principal: &str) -> Result<(), HardeningError> {
+pub(crate) fn check_author(request: &Request, principal: &str) -> Result<(), HardeningError> {
     // Requests are deduplicated by author, so a leader could otherwise repeat this one under another name.
     if principal != request.author {
         return Err(HardeningError::OtherAuthor {
@@ -148,12 +146,15 @@ fn check_author(request: &Request, principal: &str) -> Result<(), HardeningError
     Ok(())
 }
 
-/// Erasing requires the role even if access control is disabled.
-fn check_erasures(
+/// Erasing requires the signature of an administrator key, and the role even if access control is disabled.
+pub(crate) fn check_erasure(
     view: &SystemView<'_>,
     request: &Request,
     ledger: &LedgerName,
+    signed_by: Option<Hash>,
+    time: Micros,
 ) -> Result<(), HardeningError> {
+    check_administrator(view, request, &signed_by.ok_or_else(unsigned_erasure)?, time)?;
     let grants = view.grants(&request.author);
     let mut erasures = request.writes.iter().filter(|write| write.erase.is_some());
     let is_granted = erasures.all(|write| {
@@ -171,7 +172,7 @@ fn check_erasures(
 }
 
 /// Nodes add records to the audit trail, but cannot delete them or make them expire.
-fn check_audit_record(request: &Request) -> Result<(), HardeningError> {
+pub(crate) fn check_audit_record(request: &Request) -> Result<(), HardeningError> {
     let only_adds =
         request.writes.iter().all(|write| write.put.as_ref().is_some_and(|put| put.expires_at == 0));
     if request.author == CLUSTER && only_adds {

@@ -17,6 +17,7 @@
 pub mod access;
 pub mod apply;
 pub mod block;
+pub mod credentials;
 pub mod effects;
 pub mod error;
 pub mod features;
@@ -34,6 +35,7 @@ pub mod renewal;
 pub mod replay;
 mod seals;
 pub mod signatures;
+pub mod signed_writes;
 pub mod state_tree;
 pub mod system;
 pub mod view;

@@ -1,11 +1,13 @@
-//! The leader's check of [marks](quorate_core::mark), and its stamp. Pure.
+//! The check of [marks](quorate_core::mark), and the leader's stamp. Pure.
 //!
-//! A leader calls [`admit`] for every transaction of a client before it enters a block. That is not part of the transition function:
-//! blocks from before marks existed must replay with the same outcomes, and replicas of earlier releases must agree with this one.
+//! A leader calls [`admit`] for every transaction of a client before it enters a block. Replicas repeat the check only with
+//! [signed writes](crate::signed_writes): blocks from before marks existed must replay with the same outcomes, and replicas of
+//! earlier releases must agree with this one.
 
 use quorate_core::{
     access::Right,
     entry::Salt,
+    hardening::HardeningError,
     mark::{Authority, Mark, Stamp},
     name::LedgerName,
     seal::{PRIVILEGED_PREFIX, SEAL_PREFIX, SealError},
@@ -13,7 +15,8 @@ use quorate_core::{
 
 use crate::{
     access::{Access, Denial},
-    block::Write,
+    block::{Request, Write},
+    credentials,
 };
 
 /// The most that a principal can claim for its writes to a ledger.
@@ -67,26 +70,60 @@ fn check_key(held: Authority, key: &[u8], removes: bool) -> Result<(), SealError
 /// Checks the writes of a request, and returns the salt of its metadata: `random`, with the stamp of its author.
 ///
 /// # Errors
-/// [`Denial::Seal`] for the first write that needs a right which the author lacks.
+/// [`Denial`] for the first write that needs a right which the author lacks, or a signature which the request lacks.
 pub fn admit(
     access: &Access,
-    author: &str,
+    request: &Request,
     ledger: &LedgerName,
-    writes: &[Write],
+    is_signed: bool,
     random: Salt,
 ) -> Result<Salt, Denial> {
-    let held = authority_of(access, author, ledger);
-    for write in writes {
-        let checked = match (&write.put, write.erase) {
-            (Some(put), _) => check_put(held, &write.key, &put.attributes, put.expires_at != 0),
-            (None, None) => check_delete(held, &write.key),
-            // An erasure has a right of its own, and leaves a seal in place.
-            (None, Some(_)) => Ok(()),
-        };
-        checked.map_err(|why| Denial::Seal { principal: author.to_owned(), why })?;
+    Ok(stamp_for(access, request, ledger, is_signed)?.apply(random))
+}
+
+/// Checks the writes and the stamp of a request in a block. The roles may have grown since the leader stamped it, so a lower stamp
+/// is valid.
+pub(crate) fn verify(
+    access: &Access,
+    request: &Request,
+    ledger: &LedgerName,
+    is_signed: bool,
+) -> Result<(), Denial> {
+    let allowed = stamp_for(access, request, ledger, is_signed)?;
+    match Salt::try_from(&*request.meta_salt).ok().and_then(|salt| Stamp::of(&salt)) {
+        Some(stamp) if stamp == allowed || stamp == Stamp::Ordinary => Ok(()),
+        _ => Err(Denial::NotGranted {
+            principal: request.author.clone(),
+            what: format!("approve in ledger {ledger}, as the stamp of this request would allow"),
+        }),
     }
-    let stamp = if held == Authority::None { Stamp::Ordinary } else { Stamp::Approver };
-    Ok(stamp.apply(random))
+}
+
+fn stamp_for(
+    access: &Access,
+    request: &Request,
+    ledger: &LedgerName,
+    is_signed: bool,
+) -> Result<Stamp, Denial> {
+    let author = || request.author.clone();
+    let is_proven = credentials::proves_author(access, request, ledger, is_signed)?;
+    let by_roles = authority_of(access, &request.author, ledger);
+    check_writes(by_roles, &request.writes).map_err(|why| Denial::Seal { principal: author(), why })?;
+    // Without access control, anybody could make the same write under the name `anonymous`.
+    let held = if is_proven || !access.is_closed() { by_roles } else { Authority::None };
+    if held < by_roles && check_writes(held, &request.writes).is_err() {
+        return Err(HardeningError::UnsignedAuthority { author: author() }.into());
+    }
+    Ok(if held == Authority::None { Stamp::Ordinary } else { Stamp::Approver })
+}
+
+fn check_writes(held: Authority, writes: &[Write]) -> Result<(), SealError> {
+    writes.iter().try_for_each(|write| match (&write.put, write.erase) {
+        (Some(put), _) => check_put(held, &write.key, &put.attributes, put.expires_at != 0),
+        (None, None) => check_delete(held, &write.key),
+        // An erasure has a right of its own, and leaves a seal in place.
+        (None, Some(_)) => Ok(()),
+    })
 }
 
 fn shown(key: &[u8]) -> String {

@@ -8,25 +8,48 @@ use quorate_core::{
     access::{CREDENTIAL_PREFIX, CredentialRecord},
     authorship::{RequestSignature, SignatureError, Signer, Statement, WriteDigest, hash_preconditions},
     entry::request_id,
+    hash::Hash,
     name::{LedgerName, Origin},
     position::Micros,
 };
 
 use crate::block::{Precondition, Request, Write};
 
+/// The fields of a [`SignedMeta`](quorate_core::authorship::SignedMeta) that release 0.3.0 knows. Its replicas accept anything in
+/// the other fields, so decoding those here would let a leader make replicas disagree during an upgrade.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct SigningKeyMeta {
+    #[prost(string, tag = "1")]
+    pub(crate) author: String,
+    #[prost(message, optional, tag = "2")]
+    pub(crate) signature: Option<RequestSignature>,
+}
+
+impl SigningKeyMeta {
+    pub(crate) fn of(request: &Request) -> Result<Self, SignatureError> {
+        Self::decode(&*request.meta).map_err(|_| SignatureError::Malformed("meta"))
+    }
+}
+
 /// What the author of a request has to sign; `None` if the request is malformed.
 #[must_use]
 pub fn statement(request: &Request, origin: Origin) -> Option<Statement<'_>> {
-    let preconditions: Vec<_> =
-        request.preconditions.iter().map(Precondition::parse).collect::<Option<_>>()?;
+    let (preconditions, writes) = digests(request)?;
     Some(Statement {
         origin,
         author: &request.author,
         request_id: request_id(&request.author, &request.idempotency_key).ok()?,
         not_after: Micros::new(request.not_after),
-        preconditions: hash_preconditions(&preconditions),
-        writes: request.writes.iter().map(digest).collect::<Option<_>>()?,
+        preconditions,
+        writes,
     })
+}
+
+/// The digest of a request's preconditions, and those of its writes; `None` if the request is malformed.
+pub(crate) fn digests(request: &Request) -> Option<(Hash, Vec<WriteDigest>)> {
+    let preconditions: Vec<_> =
+        request.preconditions.iter().map(Precondition::parse).collect::<Option<_>>()?;
+    Some((hash_preconditions(&preconditions), request.writes.iter().map(digest).collect::<Option<_>>()?))
 }
 
 fn digest(write: &Write) -> Option<WriteDigest> {

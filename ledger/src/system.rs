@@ -355,6 +355,10 @@ fn login(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemCha
         Err(LoginError::TokenLifetime) if may_be_long_lived && token.expires_at() > rules.time => {}
         validated => validated.map_err(|problem| write.invalid(problem))?,
     }
+    // Nothing has verified the attestations yet, and they must not count once the cluster has signed writes.
+    if record.needs_signed_writes() && !rules.cluster.access.has_signed_writes() {
+        return Err(write.invalid("only a cluster with signed writes has attested logins"));
+    }
     if write.exists() && record.is_announcement() {
         return Err(write.wrong("key", "this token was announced already: the first key counts"));
     }

@@ -89,7 +89,7 @@ def renewed(world):
 
 def built_in(world):
     install_operator(world)
-    cluster = Cluster(world, "ledger").create(hardened=True).ready()
+    cluster = Cluster(world, "ledger").create().ready()
     operator_key = cluster.secret("operator", "tls.key")
     world.start_writer(cluster)
     old = published(cluster)

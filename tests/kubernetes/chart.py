@@ -76,6 +76,7 @@ def check_refusals():
         ("cluster.storage.class is unknown", "cluster: {origin: a, storage: {class: fast}}"),
         ("cluster.access.principals[0].grant is unknown", "cluster: {origin: a, access: {principals: [{name: a, grant: []}]}}"),
         ("cluster.backup needs the operator", "{mode: statefulset, cluster: {backup: {schedule: '@daily'}}}"),
+        ("cluster.signedWrites needs the operator", "{mode: statefulset, cluster: {signedWrites: true}}"),
         ("gateway.enabled needs nodes", "{mode: none, gateway: {enabled: true}}"),
     ]:
         run("helm", "template", CHART, "-f", "-", input=values)

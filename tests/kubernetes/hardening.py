@@ -2,13 +2,15 @@
 
 import json
 
-from cluster import APP, Cluster
+from cluster import APP, VERSION, Cluster
 from commands import refused, run, until
 from documents import MANIFESTS, install_operator
 
 
-def is_hardened(cluster):
-    return json.loads(cluster.quorate("hardening", "show", "-o", "json"))["hardened"]
+def protection(cluster):
+    """Whether the cluster is hardened, and whether it requires signed writes."""
+    shown = json.loads(cluster.quorate("hardening", "show", "-o", "json"))
+    return shown["hardened"], shown["signed_writes"]
 
 
 def wait_until_listed(cluster, old_key):
@@ -19,16 +21,12 @@ def wait_until_listed(cluster, old_key):
 def hardened(world):
     install_operator(world)
     cluster = Cluster(world, "ledger").create(members=1, expose={"domain": "ledger.example"}).ready()
-    assert not is_hardened(cluster)
-    assert is_hardened(cluster.change(hardened=True).ready())
+    assert protection(cluster) == (True, True)
     assert "offline" in dict(cluster.events())["RecoveryKey"]
-    for unset in [False, None]:
-        patch = json.dumps({"spec": {"hardened": unset}})
-        refused("cannot be undone", "kubectl", "patch", "quoratecluster/ledger", "--type=merge", "-p", patch)
     manual = (world.root / "docs/operations/operator.md").read_text().split("## Hardening")[1].split("```")
     move_offline, put_back = (manual[block].split("\n", 1)[1] for block in [1, 3])
     run("bash", "-eo", "pipefail", "-c", move_offline)
-    yield "harden a running cluster, and move the recovery key offline"
+    yield "a new cluster is hardened; move the recovery key offline"
 
     cluster.change(expose=None).ready()
     # The trust store knows only the external name.
@@ -60,13 +58,26 @@ def hardened(world):
     cluster.delete()
     source = {"from": {"volume": {"claimName": "backups", "path": "ledger"}}, "policyConfigMap": "ledger-identity"}
     restored = Cluster(world, "restored").create(restore=source)
-    restored.says("set spec.hardened")
-    restored.change(hardened=True).ready().check_holds(acknowledged)
+    restored.ready().check_holds(acknowledged)
+    assert protection(restored) == (True, True)
     audit = json.loads(restored.quorate("audit", "--once", "--dir", "audit", "-o", "json"))
     assert audit["ledgers"][0]["signatures"] == "1", audit
     yield "restore, grow to three, and audit the authority of the whole history"
 
-    fresh = Cluster(world, "fresh").create(hardened=True).ready()
-    reasons = [reason for reason, _ in fresh.events()]
-    assert is_hardened(fresh) and reasons.index("RecoveryKey") < reasons.index("Inviting"), reasons
-    yield "a new cluster is hardened before its second member is invited"
+
+def upgrade_step(world):
+    install_operator(world)
+    direct, gradual = (Cluster(world, name).create(members=1, version="previous") for name in ["direct", "gradual"])
+    for cluster in [direct, gradual]:
+        assert protection(cluster.ready().change(version=VERSION).ready()) == (False, False)
+    world.start_writer(direct)
+    yield "an upgrade does not harden a cluster"
+
+    assert protection(direct.change(signedWrites=True).ready()) == (True, True)
+    assert protection(gradual.change(hardened=True).ready()) == (True, False)
+    assert protection(gradual.change(signedWrites=True).ready()) == (True, True)
+    for field in ["hardened", "signedWrites"]:
+        for unset in [False, None]:
+            patch = json.dumps({"spec": {field: unset}})
+            refused("cannot be undone", "kubectl", "patch", "quoratecluster/gradual", "--type=merge", "-p", patch)
+    yield "signedWrites takes the step, with or without hardened"

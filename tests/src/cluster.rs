@@ -86,20 +86,28 @@ impl Cluster {
         cluster
     }
 
-    /// A running hardened cluster with access control disabled.
-    pub fn start_hardened(count: u64) -> Self {
-        let mut cluster = Self::prepare_hardened(count);
+    /// A running cluster with access control disabled, as release 0.3.0 created it.
+    pub fn start_as_of_release_0_3(count: u64, hardened: bool) -> Self {
+        let mut cluster = Self::prepare(count);
+        cluster.as_of_release_0_3(hardened);
         cluster.start_all();
         cluster
     }
 
-    /// The files of such a cluster.
-    pub fn prepare_hardened(count: u64) -> Self {
-        Self::made_by(count, |out| {
-            let mut command = init(&binary(), out);
-            command.arg("--hardened");
-            command
-        })
+    /// Changes the cluster files of nodes that have never run to those that `init` of release 0.3.0 wrote, with or without `--hardened`.
+    pub fn as_of_release_0_3(&self, hardened: bool) {
+        for id in self.nodes.keys() {
+            let path = self.path().join(format!("node-{id}/cluster.toml"));
+            let mut file: toml::Table =
+                fs::read_to_string(&path).expect("a cluster file").parse().expect("TOML");
+            let mut section = file.remove("hardening").expect("a new cluster is hardened");
+            section.as_table_mut().expect("a section").remove("signed_writes");
+            file.extend(hardened.then(|| ("hardening".to_owned(), section)));
+            fs::write(path, file.to_string()).expect("the cluster file can be written");
+        }
+        if !hardened {
+            fs::remove_dir_all(self.path().join("recovery")).expect("the recovery key can be removed");
+        }
     }
 
     /// A cluster whose files are made and whose nodes do not run.

@@ -8,3 +8,4 @@ mod keys;
 mod members;
 mod seals;
 pub(crate) mod support;
+mod unsigned;

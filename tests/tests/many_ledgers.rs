@@ -30,7 +30,7 @@ fn shell(cluster: &Cluster, ledgers: usize) -> Shell {
 }
 
 async fn history(ledgers: usize) -> History {
-    let old = Cluster::start_hardened(1);
+    let old = Cluster::start(1);
     ok(&Shell::of(&old), &format!("notarize {ARTIFACT}"));
     let client = &old.client("trust");
     let names: Vec<_> = (2..ledgers).map(|number| format!("ledger-{number:06}")).collect();

@@ -40,7 +40,7 @@ fn remove_leader(cluster: &Cluster, shell: &Shell) -> Ran {
 
 #[test]
 fn clients_follow_a_removal_that_their_administrator_signed() {
-    for (start, administrators) in [(Cluster::start as fn(u64) -> Cluster, 1), (Cluster::start_hardened, 2)] {
+    for (start, administrators) in [(Cluster::start as fn(u64) -> Cluster, 1), (Cluster::start, 2)] {
         let cluster = start(2);
         let client = Shell::of(&cluster);
         let removed = remove_leader(&cluster, &client.clone().operator());

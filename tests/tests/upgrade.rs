@@ -27,10 +27,10 @@ use quorate_node::{
 };
 use quorate_tests::{
     audit, clock,
-    cluster::{self, Cluster, binary, small_logs},
+    cluster::{Cluster, binary, small_logs},
     drill::{Drill, ManualPage},
-    folder, http, process,
-    shell::{Ran, Shell, operate},
+    folder, http,
+    shell::{Ran, operate},
     strace,
     writer::{self, Writers},
 };
@@ -43,15 +43,25 @@ fn previous() -> (PathBuf, bool) {
     }
 }
 
-/// A running cluster that the older program made.
-fn cluster_of(old: &Path) -> Cluster {
-    let mut cluster = Cluster::made_by(3, |out| cluster::init(old, out));
+/// A running cluster that the older program made with no options. Its proofs are public, so that the replicas can be compared.
+fn cluster_of(old: &Path, is_older: bool) -> Cluster {
+    let mut cluster = Cluster::made_by(3, |out| {
+        let mut init = Command::new(old);
+        init.args(["init", "--name", "test.example/cluster", "--out"]).arg(out);
+        init
+    });
+    if !is_older {
+        cluster.as_of_release_0_3(false);
+    }
     for id in 1..=3 {
         let config = &cluster.nodes[&id].config;
         fs::write(config, small_logs(fs::read_to_string(config).unwrap())).unwrap();
         cluster.start_node_by(id, &mut Command::new(old));
     }
     cluster.wait_ready();
+    for ledger in ["default", "_system"] {
+        operate(&cluster, &["access", "grant", "anonymous", "--role", "reader", "--ledger", ledger]);
+    }
     cluster
 }
 
@@ -92,15 +102,6 @@ fn go_back(cluster: &mut Cluster, id: u64, old: &Path) {
     let early = Drill::on(cluster).run(&command);
     assert!(early.code == 1 && early.stderr.contains("stop it first"), "{}", early.stderr);
     assert_eq!(cluster.terminate(id), Some(0));
-    let run_old = |arguments: &[&str]| {
-        Ran::from(process::output(Command::new(old).args(arguments), Duration::from_secs(60)))
-    };
-    // A binary that has the command reads the present format of the log.
-    if run_old(&["downgrade", "--help"]).code != 0 {
-        let refused = run_old(&["server", "--config", config.to_str().unwrap()]);
-        assert_eq!(refused.code, 1, "{}", refused.stderr);
-        page.shown_in(&refused.stderr);
-    }
     let prepared = Drill::on(cluster).run(&command);
     assert!(prepared.stdout.contains("is now in the format of release 0.1.0"), "{}", prepared.stderr);
     cluster.start_node_by(id, &mut Command::new(old));
@@ -153,35 +154,12 @@ fn wires(cluster: &Cluster) -> Vec<String> {
     replicas.iter().map(|one| one["wire"].as_str().unwrap().to_owned()).collect()
 }
 
-/// An older node would not know what a drop means.
-fn nothing_is_dropped(cluster: &Cluster, step: usize) {
-    let name = format!("old-{step}");
-    operate(cluster, &["ledger", "create", &name]);
-    operate(cluster, &["ledger", "freeze", &name]);
-    operate(cluster, &["ledger", "archive", &name, "--to", &name]);
-    let ran = Shell::of(cluster).operator().run([
-        "ledger",
-        "drop",
-        &name,
-        "--archive",
-        &name,
-        "--i-understand",
-        &name,
-    ]);
-    assert!(ran.code == 1 && ran.stderr.contains("nodes_too_old"), "{}", ran.stderr);
-    println!("{}", ran.stderr);
-}
-
-fn lacks(program: &Path, command: &str) -> bool {
-    !Command::new(program).args(command.split(' ')).arg("--help").output().unwrap().status.success()
-}
-
 fn enable_hardening(cluster: &Cluster) -> Ran {
     let command = ManualPage::read("upgrade").blocks("sh @harden").remove(0);
     Drill::on(cluster).operator().run(&format!("{command} --yes"))
 }
 
-/// Afterwards, a client that cannot sign still reads and writes, but no longer administers.
+/// Afterwards, the older client still reads and writes.
 fn harden(cluster: &Cluster, old: &Path) {
     let hardened = enable_hardening(cluster);
     assert_eq!(hardened.code, 0, "{}", hardened.stderr);
@@ -193,10 +171,6 @@ fn harden(cluster: &Cluster, old: &Path) {
     for command in ["ledger create late", "put -l late k v", "get -l late k"] {
         let ran = run_old(command);
         assert_eq!(ran.code, 0, "{command}: {}", ran.stderr);
-    }
-    if lacks(old, "hardening") {
-        let refused = run_old("ledger freeze late");
-        assert!(refused.code == 1 && refused.stderr.contains("administrator's signature"), "{refused:?}");
     }
     operate(cluster, &["ledger", "freeze", "late"]);
 }
@@ -217,7 +191,7 @@ async fn a_rolling_upgrade_loses_nothing_and_every_receipt_holds() {
             &[],
         ),
     }
-    let mut cluster = cluster_of(&old);
+    let mut cluster = cluster_of(&old, is_older);
     let client = cluster.client("trust");
     let mut receipts = vec![receipt(&client, "old nodes alone").await];
     let writers = Writers::start(client.clone(), 2);
@@ -229,10 +203,7 @@ async fn a_rolling_upgrade_loses_nothing_and_every_receipt_holds() {
         replace(&mut cluster, &writers, *id, &new).await;
         receipts.push(receipt(&client, &format!("{} of 3 are new", step + 1)).await);
         assert_eq!(wires(&cluster), ["1", "1", "1"]);
-        if step < 2 && lacks(&old, "ledger drop") {
-            nothing_is_dropped(&cluster, step);
-        }
-        if step < 2 && lacks(&old, "hardening") {
+        if step < 2 && is_older {
             let refused = enable_hardening(&cluster);
             assert!(refused.code == 1 && refused.stderr.contains("nodes_too_old"), "{refused:?}");
         }
@@ -251,6 +222,9 @@ async fn a_rolling_upgrade_loses_nothing_and_every_receipt_holds() {
     harden(&cluster, &old);
     writers.wait_for_more(writers.count() + 20).await;
     receipts.push(receipt(&client, "hardened").await);
+    let last = client.ledger("default").commit(Transaction::new().put("signed", "")).await.unwrap();
+    let signer = client.ledger("default").signer(last.index).await.unwrap();
+    assert_eq!(signer.expect("the write is signed").author(), "client");
     let acknowledged = writers.stop().await;
     println!("{} acknowledged writes, upgraded in the order {order:?}", acknowledged.len());
     writer::check(&client, &acknowledged).await;

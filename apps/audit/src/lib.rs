@@ -27,8 +27,8 @@
 //! answered by the audit itself ([`Submissions`]), which alone remembers what it signed.
 //!
 //! [`check_values`] reads the values too, and accepts that one is missing only with the proof that it was erased.
-//! [`SignatureCheck`] verifies that whoever has a signing key signed what is written in its name, and that each change in a
-//! hardened cluster had the authority that it needs.
+//! [`SignatureCheck`] verifies that authors signed what is written in their names, and that each change in a hardened cluster had the
+//! authority that it needs.
 //!
 //! A [`Service`] runs all of these for several ledgers, as `quorate audit` does. After a restore, it [carries its state over](carry_over)
 //! to the new cluster.
@@ -37,6 +37,7 @@
 //! the right write (it only sees that the key has such a revision).
 
 mod auditor;
+mod authored;
 mod authority;
 mod bookmark;
 mod finding;

@@ -1,5 +1,6 @@
 //! The authors of a ledger: who has a signing key signed each of its transactions, and nobody signed in another's name. In a
-//! hardened cluster, each transaction also had [the authority that it needs](crate::authority).
+//! hardened cluster, each transaction also had [the authority that it needs](crate::authority), which with signed writes includes
+//! the signature of its author.
 //!
 //! The keys are read from the proven history of `_system`, after the transactions that are judged by them. Where nobody has a
 //! signing key and the cluster is not hardened, the ledger is not read for this.
@@ -10,15 +11,17 @@ use futures::TryStreamExt as _;
 use prost::Message as _;
 use quorate_client::{Client, Delivery, Error, LogIndex, LogLeaf, Meta, ReadOptions, TransactionRecord};
 use quorate_core::access::{ACCESS_KEY, CREDENTIAL_PREFIX, CredentialRecord};
+use quorate_core::batch::RootVerifier;
 use quorate_core::lineage::LINEAGE_PREFIX;
 use quorate_core::name::LedgerName;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
-use crate::authority::AuthorityHistory;
+use crate::authored::AuthoredTransaction;
+use crate::authority::{AuthorityHistory, Page};
 use crate::finding::Finding;
 use crate::follow::{FollowError, PATIENCE, lacks_cosigners};
-use crate::signing_keys::{AuthoredTransaction, SigningKeys};
+use crate::signing_keys::SigningKeys;
 
 /// How often the caller learns how far this is.
 const NOTE_EVERY: Duration = Duration::from_secs(1);
@@ -114,10 +117,14 @@ impl SignatureCheck {
         let (mut segments, mut noted) =
             (subscription.patience(PATIENCE).segments_with_meta(), Instant::now());
         while let Some((segment, metas)) = segments.try_next().await? {
-            let history = self.present_keys().await?;
+            let mut history = self.present_keys().await?;
+            // The requests of a batch are committed close together, so it is enough to remember the roots of one segment.
+            let (mut roots, mut signatures) = (RootVerifier::default(), 0);
             for (leaf, meta) in segment.leaves.iter().zip(&metas) {
-                position.signatures += u64::from(history.check(ledger, leaf, meta.as_ref())?);
+                signatures +=
+                    u64::from(self.check(&mut history, ledger, leaf, meta.as_ref(), &mut roots).await?);
             }
+            position.signatures += signatures;
             position.next = segment.next;
             let is_done = self.once && segment.next >= segment.checkpoint.checkpoint().size.next_index();
             if is_done || noted.elapsed() >= NOTE_EVERY {
@@ -129,6 +136,54 @@ impl SignatureCheck {
             }
         }
         Ok(())
+    }
+
+    /// Checks a leaf of another ledger than `_system`, and returns whether it is a signed transaction.
+    async fn check(
+        &self,
+        history: &mut KeyHistory,
+        ledger: &LedgerName,
+        leaf: &LogLeaf,
+        meta: Option<&Meta>,
+        roots: &mut RootVerifier,
+    ) -> Result<bool, FollowError> {
+        let found = |what: &dyn std::fmt::Display| finding(ledger.as_str(), leaf.index, what);
+        let Some(transaction) =
+            AuthoredTransaction::read(ledger, leaf, meta).map_err(|error| found(&error))?
+        else {
+            return Ok(false);
+        };
+        // Replicas do not require signing keys in internal ledgers.
+        let by_signing_key =
+            !ledger.is_system() && history.keys.judge(&transaction).map_err(|error| found(&error))?;
+        let authority = &mut history.authority;
+        let mut checked = authority.check(ledger, leaf.index, &transaction, roots);
+        if checked.is_err() {
+            for extent in authority.logins.missing(transaction.time()) {
+                authority
+                    .logins
+                    .cache(self.read_logins(extent.first, extent.last).await?, transaction.time());
+            }
+            checked = authority.check(ledger, leaf.index, &transaction, roots);
+        }
+        Ok(checked.map_err(|error| found(&error))? || by_signing_key)
+    }
+
+    /// Reads a page of logins again, from the transactions of `_system` between two log indexes.
+    async fn read_logins(&self, first: LogIndex, last: LogIndex) -> Result<Page, Error> {
+        let system = self.client.ledger(LedgerName::SYSTEM);
+        let (mut deliveries, mut page) =
+            (system.subscribe(first).patience(PATIENCE).stream(), Page::default());
+        // A subscription ends only with an error.
+        while let Some(delivery) = deliveries.try_next().await? {
+            if let Delivery::Transaction(transaction) = delivery {
+                page.add(&transaction);
+                if transaction.index >= last {
+                    break;
+                }
+            }
+        }
+        Ok(page)
     }
 
     /// The keys, with every change that was committed before this call.
@@ -153,20 +208,6 @@ fn finding(ledger: &str, index: LogIndex, what: &dyn std::fmt::Display) -> Follo
 }
 
 impl KeyHistory {
-    /// Checks a leaf of another ledger, and returns whether it is a signed transaction.
-    fn check(&self, ledger: &LedgerName, leaf: &LogLeaf, meta: Option<&Meta>) -> Result<bool, FollowError> {
-        let found = |what: &dyn std::fmt::Display| finding(ledger.as_str(), leaf.index, what);
-        let Some(transaction) = AuthoredTransaction::read(leaf, meta).map_err(|error| found(&error))? else {
-            return Ok(false);
-        };
-        // Replicas do not require signing keys in internal ledgers.
-        let by_author =
-            !ledger.is_system() && self.keys.judge(ledger, &transaction).map_err(|error| found(&error))?;
-        let by_administrator =
-            self.authority.check(ledger, leaf.index, &transaction).map_err(|error| found(&error))?;
-        Ok(by_author || by_administrator)
-    }
-
     fn take(&mut self, transaction: &TransactionRecord) -> Result<(), FollowError> {
         if Some(transaction.index) <= self.applied {
             return Ok(());

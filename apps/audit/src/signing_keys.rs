@@ -2,16 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use quorate_client::LogLeaf;
 use quorate_core::access::CredentialRecord;
-use quorate_core::answer::Meta;
-use quorate_core::authorship::{SignatureError, SignedMeta, Signer};
-use quorate_core::entry::{
-    EntryError, Leaf, MAX_NOT_AFTER, Operation, TransactionLeaf, meta_digest, ops_root,
-};
+use quorate_core::authorship::Signer;
+use quorate_core::entry::MAX_NOT_AFTER;
 use quorate_core::hash::Hash;
-use quorate_core::name::{ClusterId, LedgerName};
+use quorate_core::name::ClusterId;
 use quorate_core::position::Micros;
+
+use crate::authored::AuthoredTransaction;
 
 /// Only their times order the transactions of two ledgers, and these come from the clocks of different leaders. So near a change
 /// of keys both sides of it are accepted, for so many microseconds. The replicas know the order, and judge exactly.
@@ -20,48 +18,10 @@ pub(crate) const LEEWAY: u64 = MAX_NOT_AFTER.get();
 /// The authorship of a transaction cannot be verified.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum AuthorError {
-    #[error("a replica withheld or changed who its author is")]
-    Meta,
-    #[error("its operations do not lead to its ops_root")]
-    OpsRoot,
-    #[error(transparent)]
-    Operation(#[from] EntryError),
-    #[error(transparent)]
-    Signature(#[from] SignatureError),
     #[error("it is signed by the key {key}, which {} did not have then", author.escape_debug())]
     WrongKey { author: String, key: Hash },
     #[error("{} had a signing key, and this transaction in its name is not signed", author.escape_debug())]
     Unsigned { author: String },
-}
-
-/// A transaction whose operations and metadata match its leaf.
-pub(crate) struct AuthoredTransaction<'a> {
-    pub(crate) leaf: TransactionLeaf,
-    pub(crate) operations: Vec<Operation>,
-    pub(crate) meta: SignedMeta,
-    pub(crate) meta_bytes: &'a [u8],
-}
-
-impl<'a> AuthoredTransaction<'a> {
-    /// Returns `None` if a proven leaf is not a transaction.
-    pub(crate) fn read(entry: &LogLeaf, meta: Option<&'a Meta>) -> Result<Option<Self>, AuthorError> {
-        // Leaves that cannot be read are found by the audit of the log.
-        let Ok(Leaf::Transaction(leaf)) = Leaf::decode(&entry.leaf) else { return Ok(None) };
-        let meta = meta.filter(|meta| meta_digest(&meta.salt, &meta.bytes) == leaf.meta_digest);
-        let meta_bytes = &meta.ok_or(AuthorError::Meta)?.bytes;
-        let meta = SignedMeta::read(meta_bytes)?;
-        if ops_root(&entry.operations) != leaf.ops_root {
-            return Err(AuthorError::OpsRoot);
-        }
-        let operations = entry.operations.iter().map(|bytes| Operation::decode(bytes));
-        let operations = operations.collect::<Result<Vec<_>, _>>()?;
-        Ok(Some(Self { leaf, operations, meta, meta_bytes }))
-    }
-
-    /// Verifies the signature of a signing key, if there is one.
-    pub(crate) fn signer(&self, ledger: &LedgerName) -> Result<Option<Signer>, SignatureError> {
-        self.meta.signer(ledger, &self.leaf, (0..).zip(&self.operations))
-    }
 }
 
 /// The signing keys of all times.
@@ -123,19 +83,14 @@ impl SigningKeys {
     }
 
     /// Whether a transaction is signed; or what is wrong with it.
-    pub(crate) fn judge(
-        &self,
-        ledger: &LedgerName,
-        transaction: &AuthoredTransaction<'_>,
-    ) -> Result<bool, AuthorError> {
-        let AuthoredTransaction { leaf, meta, .. } = transaction;
-        let time = leaf.time.get();
-        let mut spans = self.spans.get(&meta.author).into_iter().flatten().rev();
-        match transaction.signer(ledger)? {
-            Some(signer) if spans.any(|span| span.allows(&signer, time)) => Ok(true),
-            Some(signer) => Err(AuthorError::WrongKey { author: meta.author.clone(), key: signer.key_id() }),
+    pub(crate) fn judge(&self, transaction: &AuthoredTransaction<'_>) -> Result<bool, AuthorError> {
+        let (author, time) = (&transaction.author, transaction.time());
+        let mut spans = self.spans.get(author).into_iter().flatten().rev();
+        match &transaction.signer {
+            Some(signer) if spans.any(|span| span.allows(signer, time)) => Ok(true),
+            Some(signer) => Err(AuthorError::WrongKey { author: author.clone(), key: signer.key_id() }),
             None if spans.any(|span| span.demands_signature_at(time)) => {
-                Err(AuthorError::Unsigned { author: meta.author.clone() })
+                Err(AuthorError::Unsigned { author: author.clone() })
             }
             None => Ok(false),
         }
@@ -145,10 +100,12 @@ impl SigningKeys {
 #[cfg(test)]
 mod tests {
     use prost::Message as _;
+    use quorate_client::LogLeaf;
     use quorate_core::access::ed25519_key;
-    use quorate_core::authorship::{AuthorKey, Statement, WriteDigest, hash_preconditions};
-    use quorate_core::entry::OpKind;
-    use quorate_core::name::ClusterOrigin;
+    use quorate_core::answer::Meta;
+    use quorate_core::authorship::{AuthorKey, SignedMeta, Statement, WriteDigest, hash_preconditions};
+    use quorate_core::entry::{OpKind, Operation, TransactionLeaf, meta_digest, ops_root};
+    use quorate_core::name::{ClusterOrigin, LedgerName};
     use quorate_core::position::{LogIndex, Revision};
 
     use super::*;
@@ -160,8 +117,10 @@ mod tests {
         LedgerName::new("builds").unwrap()
     }
 
-    fn judge(keys: &SigningKeys, entry: &LogLeaf, meta: Option<&Meta>) -> Result<bool, AuthorError> {
-        keys.judge(&ledger(), &AuthoredTransaction::read(entry, meta)?.unwrap())
+    fn judge(keys: &SigningKeys, entry: &LogLeaf, meta: Option<&Meta>) -> Result<bool, String> {
+        let transaction =
+            AuthoredTransaction::read(&ledger(), entry, meta).map_err(|error| error.to_string())?;
+        keys.judge(&transaction.unwrap()).map_err(|error| error.to_string())
     }
 
     fn key_of_ci(seed: u8) -> CredentialRecord {
@@ -182,7 +141,7 @@ mod tests {
         let statement = Statement { origin, author, request_id, not_after: time, preconditions, writes };
         let meta = match seed.map(|seed| AuthorKey::from_seed(&[seed; 32])) {
             Some(key) => statement.meta(&ed25519_key(&key.public_key()).unwrap(), &key.sign(&statement)),
-            None => SignedMeta { author: author.to_owned(), signature: None },
+            None => SignedMeta { author: author.to_owned(), ..SignedMeta::default() },
         };
         let meta = Meta { salt: [2; 16], bytes: meta.encode_to_vec() };
         let operation = Operation {
@@ -225,7 +184,7 @@ mod tests {
             ("ci", None, "a", 41 * HOUR, Ok(false)),
         ] {
             let (entry, meta) = transaction(author, seed, deleted, time);
-            match (judge(&keys, &entry, Some(&meta)).map_err(|error| error.to_string()), expected) {
+            match (judge(&keys, &entry, Some(&meta)), expected) {
                 (Err(found), Err(words)) if found.contains(words) => {}
                 (found, _) => {
                     assert_eq!(found, expected.map_err(str::to_owned), "{author} {seed:?} at {time}")
@@ -241,9 +200,9 @@ mod tests {
         let (signed, signature) = transaction("ci", Some(1), "a", HOUR);
         let (unsigned, _) = transaction("ci", None, "a", HOUR);
         for meta in [None, Some(&signature)] {
-            assert!(judge(&keys, &unsigned, meta).unwrap_err().to_string().contains("withheld"));
+            assert!(judge(&keys, &unsigned, meta).unwrap_err().contains("withheld"));
         }
         let forged = LogLeaf { operations: signed.operations, ..transaction("ci", Some(1), "b", HOUR).0 };
-        assert!(judge(&keys, &forged, Some(&signature)).unwrap_err().to_string().contains("ops_root"));
+        assert!(judge(&keys, &forged, Some(&signature)).unwrap_err().contains("ops_root"));
     }
 }

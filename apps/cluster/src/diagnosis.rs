@@ -7,6 +7,7 @@ use quorate_client::{
     Client, ClusterHealth, Comparison, Error, Member, NodeHealth, NodeId, NodeState, Status,
 };
 pub use quorate_config::check::{Finding, Verdict};
+use quorate_config::provision::DEVELOPMENT_NAME;
 use quorate_runtime::clock::Clock;
 use tokio::net::TcpStream;
 
@@ -303,17 +304,23 @@ fn access(cluster: &ClusterHealth) -> Option<Finding> {
 /// Whether the cluster is hardened, if this client can obtain a proof. The other checks report why it cannot.
 async fn hardening(client: &Client) -> Option<Finding> {
     let proven = tokio::time::timeout(HARDENING_TIMEOUT, Box::pin(client.hardening())).await.ok()?.ok()?;
+    let is_for_development =
+        client.cluster().as_str().rsplit_once('/').is_some_and(|(name, _)| name == DEVELOPMENT_NAME);
+    let ok = |found: &str| Finding::ok("hardening", "the cluster", found);
+    let warn = |found: &str| {
+        let next = "upgrade every node, then run `quorate hardening enable` (docs/operations/hardening.md)";
+        Finding::warn("hardening", "the cluster", found, next)
+    };
     Some(match proven {
-        Some(_) => Finding::ok(
-            "hardening",
-            "the cluster",
-            "administrative changes need an administrator's signature",
-        ),
-        None => Finding::warn(
-            "hardening",
-            "the cluster",
-            "not hardened: one compromised node could change members and access, and destroy data",
-            "run `quorate hardening enable` (docs/operations/hardening.md)",
+        Some(record) if record.signed_writes => {
+            ok("writes and administrative changes need their author's signature")
+        }
+        _ if is_for_development => ok("a development cluster needs no signed writes"),
+        Some(_) => {
+            warn("writes need no signature: one compromised node could forge them, and trust any artifact")
+        }
+        None => warn(
+            "not hardened: one compromised node could forge writes, change members and access, and destroy data",
         ),
     })
 }

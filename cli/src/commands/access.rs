@@ -20,6 +20,7 @@ mod issuer;
 mod keys;
 mod logins;
 mod unlisted;
+mod unsigned;
 
 pub(crate) use document::shown_grant;
 use document::{Document, table};
@@ -107,7 +108,8 @@ enum Command {
     #[command(after_help = "\
 Writes DIR/client.crt and DIR/client.key. An application that presents them in the TLS handshake is
 authenticated as the owner of the API key. Its TLS library must support Ed25519: Go does, but gRPC
-for Python does not (see docs/programs.md).
+for Python does not (see docs/programs.md). An application that does not sign its writes needs a key
+that was created with --unsigned.
 
   QUORATE_API_KEY_FILE=ci.key quorate access certificate --out tls")]
     Certificate {
@@ -155,7 +157,10 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             grants::warn_of_public(session, grants_of(&access, ANONYMOUS));
             builders::warn_of_unrestricted_builders(session, &access, ANONYMOUS);
         }
-        session.output.result("access", &Document::of(&access), table)
+        // A listing has established whether the cluster is hardened.
+        let hardening =
+            if session.client.is_known_hardened() { session.client.hardening().await? } else { None };
+        session.output.result("access", &Document::of(&access, &hardening.unwrap_or_default()), table)
     })
 }
 

@@ -33,7 +33,8 @@ expire soon are left unchanged. If one directory cannot be processed, the others
 
 The CA key must not be stored on any node. Run this command on the machine that holds the key, then
 copy each node's tls/ directory to that node. A running node loads the new certificates within 30
-seconds, or immediately on SIGHUP, without a restart.
+seconds, or immediately on SIGHUP, without a restart. A renewed operator certificate cannot write or
+administer until `quorate hardening add-key` lists it.
 
   quorate certificates renew --authority cluster/authority cluster/node-1 cluster/operator
   quorate certificates renew --authority cluster/authority --within 800 cluster/node-1
@@ -118,7 +119,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             }
             let made = issue_operator(&authority, cluster_file, out, clock::now()).map_err(wrong)?;
             global.output().hint(&format!(
-                "if the cluster is hardened, an administrator must list this certificate: `quorate hardening add-key {}`",
+                "this certificate cannot write or administer until an administrator lists it: `quorate hardening add-key {}` (not \
+                 needed if the cluster is not hardened)",
                 quoted(&made.file)
             ));
             global.output().result("certificates", &Document { certificates: vec![certificate(made)] }, table)
@@ -167,8 +169,8 @@ fn renew(global: &Global, renewal: &Renewal<'_>, folders: &[PathBuf]) -> Result<
     }
     for file in &of_operators {
         global.output().hint(&format!(
-            "if the cluster is hardened, list the new key with the previous one: `quorate hardening add-key {} --cert {} --cert-key \
-             {}`; then revoke the previous certificate and delete its files",
+            "in a hardened cluster, the new key cannot write or administer until you list it with the previous one: `quorate \
+             hardening add-key {} --cert {} --cert-key {}`; then revoke the previous certificate and delete its files",
             quoted(file),
             quoted(&file.with_file_name(PREVIOUS_CERTIFICATE)),
             quoted(&file.with_file_name(PREVIOUS_KEY))

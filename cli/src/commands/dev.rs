@@ -67,7 +67,7 @@ pub(crate) struct Args {
     #[arg(long)]
     fresh: bool,
 
-    /// Harden a new cluster, so that every administrative change requires an administrator's signature
+    /// Harden a new cluster, so that writes and administrative changes must be signed, as in production
     #[arg(long)]
     hardened: bool,
 

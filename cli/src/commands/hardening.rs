@@ -1,9 +1,9 @@
-//! `quorate hardening`: the keys that can sign administrative changes, and the ledgers that accept only signed writes.
+//! `quorate hardening`: the keys that can sign administrative changes, and the writes that must be signed.
 
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use quorate_admin::hardening::{self as admin, KeyReference, Plan, RecoveryFiles};
+use quorate_admin::hardening::{self as admin, Credentials, Decisions, KeyReference, Plan, RecoveryFiles};
 use quorate_core::hardening::SystemRecords;
 
 use super::access::client_key_in;
@@ -19,14 +19,18 @@ mod review;
 use document::{Document, table};
 use quorate_time::clock;
 
-/// Require an administrator's signature on every administrative change
+/// Manage the signatures that writes and administrative changes require
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-In a hardened cluster, every replica verifies each administrative change against a list of
-administrator keys. Commands sign with the operator certificate or API key that they already use.
+In a hardened cluster, every replica verifies that each write is signed by its author, and each
+administrative change by a listed administrator key. Commands sign with the credential that they
+already use. New clusters are hardened; `enable` is the upgrade step for those of earlier releases.
 A KEY is a key ID, a unique prefix of one, or a certificate file. See docs/operations/hardening.md.
 
   quorate hardening enable --recovery-dir recovery
+  quorate hardening enable --unsigned 3f9a01bc  # if release 0.3.0 has hardened the cluster
+  quorate hardening allow-unsigned 3f9a01bc
+  quorate hardening allow-unsigned --issuer corp --undo
   quorate hardening add-key operator-2/operator.crt
   quorate hardening show
   quorate hardening remove-key 3f9a01bc
@@ -40,10 +44,22 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Harden a running cluster permanently, after showing what stays in force
+    /// Harden a running cluster and require signed writes, permanently, after showing the effects
     Enable(EnableArgs),
-    /// Show the administrator keys, the recovery key and the signed ledgers
+    /// Show the administrator keys, the recovery key, the signed ledgers and the unsigned credentials
     Show,
+    /// Let keys or issuers write without a signature; their writes then cannot confer trust
+    AllowUnsigned {
+        /// ID or certificate file of a registered key
+        #[arg(value_name = "KEY", required_unless_present = "issuers")]
+        keys: Vec<String>,
+        /// Issuer whose logins and certificates write without a signature; may be repeated
+        #[arg(long = "issuer", value_name = "NAME")]
+        issuers: Vec<String>,
+        /// Require their signatures again
+        #[arg(long)]
+        undo: bool,
+    },
     /// List operator certificates or registered keys as administrator keys
     AddKey {
         /// Key ID or certificate file
@@ -65,7 +81,7 @@ enum Command {
         #[arg(long, value_name = "DIR")]
         recovery_dir: PathBuf,
     },
-    /// Make a ledger accept only writes that a signing key or an administrator key has signed
+    /// Make a ledger refuse unsigned writes, even those of anonymous and of unsigned credentials
     RequireSignatures {
         /// Name of the ledger, or a prefix followed by *
         #[arg(value_name = "LEDGER")]
@@ -78,15 +94,21 @@ enum Command {
 
 #[derive(Debug, clap::Args)]
 struct EnableArgs {
-    /// Directory for recovery.crt and recovery.key; a key that is already there is used
+    /// Directory for recovery.crt and recovery.key, required unless the cluster is hardened; a key that is already there is used
     #[arg(long, value_name = "DIR")]
-    recovery_dir: PathBuf,
+    recovery_dir: Option<PathBuf>,
     /// Key ID or certificate file of an administrator key besides your own; may be repeated
     #[arg(long = "key", value_name = "KEY")]
     keys: Vec<String>,
     /// Permanently revoke the keys of administrative principals that are not named
     #[arg(long)]
     revoke_others: bool,
+    /// ID or certificate file of a registered key that will write without a signature, and cannot confer trust; may be repeated
+    #[arg(long, value_name = "KEY")]
+    unsigned: Vec<String>,
+    /// Issuer whose logins and certificates will write without a signature, and cannot confer trust; may be repeated
+    #[arg(long, value_name = "NAME")]
+    unsigned_issuer: Vec<String>,
     /// Skip the confirmation prompt
     #[arg(long)]
     yes: bool,
@@ -99,6 +121,15 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             global.output().result("hardening", &Document::of(&records, false, clock::now()), table)
         }
         Command::Enable(args) => change(global, async |session| enable(global, session, args).await),
+        Command::AllowUnsigned { keys, issuers, undo } => change(global, async |session| {
+            let named = Credentials { keys: references(keys)?, issuers: issuers.clone() };
+            let changed = admin::allow_unsigned(&session.client, &named, !undo).await?;
+            session.output.hint(match undo {
+                true => "their writes must be signed, which needs an Ed25519 or ECDSA P-256 key and a client that signs",
+                false => "their writes cannot confer trust, and a compromised node can forge them",
+            });
+            Ok(changed)
+        }),
         Command::AddKey { keys, revoke_others } => change(global, async |session| {
             let keys = references(keys)?;
             Ok(match revoke_others {
@@ -110,7 +141,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             let changed = admin::remove_key(&session.client, &reference(key)?).await?;
             session
                 .output
-                .hint("an unlisted key can still read and write until `quorate access revoke` revokes it");
+                .hint("an unlisted key can still read, and a registered one write, until `quorate access revoke` revokes it");
             Ok(changed)
         }),
         Command::RotateRecoveryKey { recovery_dir } => rotate(global, &RecoveryFiles::new(recovery_dir)),
@@ -139,18 +170,31 @@ fn report(output: Output, records: &SystemRecords, changed: bool) -> Result<Exit
 }
 
 async fn enable(global: &Global, session: &Session, args: &EnableArgs) -> Result<bool, CliError> {
-    let certificate = global.settings()?.cert.as_deref().map(client_key_in).transpose()?;
-    let plan = Plan::new(&session.client, certificate, &references(&args.keys)?, args.revoke_others).await?;
-    if !plan.is_hardened() {
+    let decisions = Decisions {
+        certificate: global.settings()?.cert.as_deref().map(client_key_in).transpose()?,
+        recovery: args.recovery_dir.as_deref().map(RecoveryFiles::new),
+        keys: references(&args.keys)?,
+        revoke_others: args.revoke_others,
+        unsigned: Credentials { keys: references(&args.unsigned)?, issuers: args.unsigned_issuer.clone() },
+    };
+    let plan = Plan::new(&session.client, decisions).await?;
+    if let (Some(unused), None) = (&args.recovery_dir, &plan.recovery) {
+        session.output.warn(&format!(
+            "nothing is written to {}: this cluster was created hardened, and got its recovery key then",
+            unused.display()
+        ));
+    }
+    if plan.has_changes() {
         session.output.warn(&review::describe(&plan, clock::now()));
         if !args.yes && !confirm::ask_yes(session.output, "Harden the cluster?")? {
             return Err(CliError::usage("nothing was changed", "--yes hardens the cluster without asking"));
         }
     }
-    let recovery = RecoveryFiles::new(&args.recovery_dir);
-    plan.enable(&session.client, &recovery).await?;
-    advise_on_custody(session.output, &recovery);
-    Ok(!plan.is_hardened())
+    plan.enable(&session.client).await?;
+    if let Some(recovery) = &plan.recovery {
+        advise_on_custody(session.output, recovery);
+    }
+    Ok(plan.has_changes())
 }
 
 fn rotate(global: &Global, next: &RecoveryFiles) -> Result<Exit, CliError> {

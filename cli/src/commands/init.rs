@@ -5,9 +5,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_config::cluster::Cluster;
 use quorate_config::existing;
-use quorate_config::provision::{
-    CONFIG_FILE, NodePlan, OPERATOR, Plan, RECOVERY, provision, provision_hardened,
-};
+use quorate_config::provision::{CONFIG_FILE, NodePlan, OPERATOR, Plan, RECOVERY, provision};
 use quorate_time::clock;
 use serde::Serialize;
 
@@ -29,10 +27,10 @@ Access control is enabled by default; add principals with `quorate access`. If a
 for an older release must connect without a key, use --open, and enable access control later with
 `quorate access close`.
 
-Use --hardened in production, so that a compromised node cannot act as an administrator. It also
-creates a recovery key, which you keep offline.
+The cluster is hardened: every replica verifies the signature of each write and administrative
+change, so a compromised node cannot forge one. Keep the directory `recovery` offline.
 
-  quorate init --hardened --name ledger.example/prod --out cluster \\
+  quorate init --name ledger.example/prod --out cluster \\
     --node 1=ledger-1.example --node 2=ledger-2.example --node 3=ledger-3.example")]
 pub(crate) struct Args {
     /// Cluster name, which is included in everything the cluster signs: a domain that you control, followed by a path
@@ -46,7 +44,7 @@ pub(crate) struct Args {
     #[arg(long)]
     open: bool,
 
-    /// Require an administrator's signature on every administrative change; this cannot be undone
+    /// Harden the cluster, which is the default
     #[arg(long)]
     hardened: bool,
 
@@ -109,7 +107,6 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         IfNotExists::report_unchanged(global.output(), format_args!("cluster {}", args.name));
         return Ok(Exit::Done);
     }
-    let provision = if args.hardened { provision_hardened } else { provision };
     // A second run would refuse a half-written directory.
     let cluster = uninterrupted(|| provision(&plan, &args.out, clock::now()))?
         .map_err(|error| CliError::usage(error, "`quorate init --help` shows an example"))?;
@@ -120,7 +117,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
 }
 
 fn find_existing(plan: &Plan, args: &Args) -> Result<Option<Cluster>, CliError> {
-    existing::cluster(plan, &args.out, args.hardened).map_err(|difference| {
+    existing::cluster(plan, &args.out).map_err(|difference| {
         let next = "give the options with which it was created, or choose another directory";
         IfNotExists::mismatch(format_args!("a cluster in {}", args.out.display()), difference, next)
     })

@@ -12,10 +12,23 @@ impl From<HardenError> for CliError {
             HardenError::Client(error) => return error.into(),
             HardenError::File(error) => return error.into(),
             HardenError::AmbiguousKey(id) => return AccessError::AmbiguousKey(id).into(),
+            HardenError::UnknownIssuer(name) => return AccessError::UnknownIssuer(name).into(),
+            HardenError::NoSignedWrites => (
+                Exit::Error,
+                "`quorate hardening enable` requires them, and takes the exceptions as --unsigned and --unsigned-issuer",
+            ),
+            HardenError::NoRecoveryDirectory => {
+                (Exit::Usage, "add --recovery-dir DIR, where the key is written")
+            }
+            HardenError::CannotBeUnsigned { .. } => (
+                Exit::Usage,
+                "name a valid key from `quorate access list` whose principal has no key made with --sign",
+            ),
             HardenError::NotHardened => (Exit::Error, "`quorate hardening enable` hardens it"),
             HardenError::HardenedDifferently => (
                 Exit::Error,
-                "review `quorate hardening show`; if no administrator did this, a node is compromised (docs/operations/hardening.md)",
+                "review `quorate hardening show`. If an administrator did this, omit --recovery-dir; otherwise a node is compromised \
+                 (docs/operations/hardening.md)",
             ),
             HardenError::Contended => {
                 (Exit::Error, "`quorate access changes` lists their changes; then repeat the command")

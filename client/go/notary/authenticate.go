@@ -92,12 +92,14 @@ func (e *VerdictError) Is(target error) bool { return target == ErrNotTrusted }
 type Requirement func(quorate.Transaction) bool
 
 // WrittenBy requires one of these principals as the authenticated author, like --author and --signer. What a record claims as its
-// signer does not count. Without a signing key, the author is the leader's claim.
+// signer does not count. Neither does an author whose credential is declared unsigned.
 func WrittenBy(principals ...string) Requirement {
-	return func(tx quorate.Transaction) bool { return tx.Author != "" && slices.Contains(principals, tx.Author) }
+	return func(tx quorate.Transaction) bool {
+		return tx.Author != "" && !tx.DeclaredUnsigned && slices.Contains(principals, tx.Author)
+	}
 }
 
-// SignedBy requires a valid signature by one of the signing keys with these IDs.
+// SignedBy requires a valid signature by one of the keys with these IDs.
 func SignedBy(keyIDs ...string) Requirement {
 	return func(tx quorate.Transaction) bool {
 		return tx.SignedBy != "" && slices.ContainsFunc(keyIDs, func(id string) bool { return strings.EqualFold(id, tx.SignedBy) })

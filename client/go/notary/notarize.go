@@ -22,7 +22,7 @@ const reasonName = "status.reason"
 var ErrRetrustRequired = errors.New("lifting a refusal requires an explicit retrust")
 
 // ErrLiftDenied means that nothing was written, because the record would lift a refusal and the caller may not do that: its role is
-// builder, or the cluster is hardened and its key is not a signing key. The error wraps the node's [*quorate.RejectedError].
+// builder, or the cluster has no signature of it. The error wraps the node's [*quorate.RejectedError].
 var ErrLiftDenied = errors.New("the caller may not lift a refusal")
 
 // The reasons with which nodes enforce seals (docs/programs.md).
@@ -72,8 +72,8 @@ func Reason(text string) Option { return func(o *options) { o.reason = text } }
 // the name, the size, and the metadata that it does not replace.
 //
 // If the artifact is unsupported, or untrusted under any identity, the error is [ErrRetrustRequired]. With [Retrust], lifting that
-// needs the role notary and, in a hardened cluster, a signing key. Otherwise, the error is [ErrLiftDenied]. An advisory is never
-// lifted, so [Authenticate] may still refuse the artifact.
+// needs the role notary. Otherwise, the error is [ErrLiftDenied]. An advisory is never lifted, so
+// [Authenticate] may still refuse the artifact.
 func Notarize(ctx context.Context, ledger *quorate.Ledger, artifact Artifact, opts ...Option) (*Notarized, error) {
 	var o options
 	for _, apply := range opts {
@@ -208,14 +208,11 @@ func rejection(err error) string {
 
 // explain adds the remedy to the error of a write that needs more authority.
 func explain(err error, digest Digest, lifts bool) error {
-	const needsSigningKey = "the Go client signs only with a signing key, which `quorate access key NAME --sign` creates"
 	switch reason := rejection(err); {
 	case reason == reasonSealed, reason == reasonAmendmentRequired && lifts:
 		return fmt.Errorf("%w of sha256:%s: that needs the role notary: %w", ErrLiftDenied, digest, err)
 	case reason == reasonSignatureRequired && lifts:
-		return fmt.Errorf("%w of sha256:%s: a hardened cluster requires a signature, and %s: %w", ErrLiftDenied, digest, needsSigningKey, err)
-	case reason == reasonSignatureRequired:
-		return fmt.Errorf("%s: %w", needsSigningKey, err)
+		return fmt.Errorf("%w of sha256:%s: %w", ErrLiftDenied, digest, err)
 	}
 	return err
 }

@@ -557,9 +557,12 @@ type CommitRequest struct {
 	// Required if the principal has a signing key, and rejected otherwise. The 64-byte Ed25519 signature of this request,
 	// made with the key that the connection presented (docs/formats.md, section 1.8). Every put in a signed request must
 	// include its salt.
-	Signature     []byte `protobuf:"bytes,11,opt,name=signature,proto3" json:"signature,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Signature []byte `protobuf:"bytes,11,opt,name=signature,proto3" json:"signature,omitempty"`
+	// The signature of any other key. Required unless the caller is anonymous or its credential is declared unsigned. A
+	// cluster that does not require signed writes yet ignores it. Every put must include its salt.
+	AuthorSignature *AuthorSignature `protobuf:"bytes,12,opt,name=author_signature,json=authorSignature,proto3" json:"author_signature,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *CommitRequest) Reset() {
@@ -669,6 +672,87 @@ func (x *CommitRequest) GetSignature() []byte {
 	return nil
 }
 
+func (x *CommitRequest) GetAuthorSignature() *AuthorSignature {
+	if x != nil {
+		return x.AuthorSignature
+	}
+	return nil
+}
+
+// A signature of a batch of requests, and the path from one of them to the signed root (docs/formats.md, section 1.12).
+// A batch can consist of a single request.
+type AuthorSignature struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Required. The key that the connection presented, as a DER-encoded SubjectPublicKeyInfo: Ed25519 or ECDSA P-256.
+	PublicKey []byte `protobuf:"bytes,1,opt,name=public_key,json=publicKey,proto3" json:"public_key,omitempty"`
+	// Required. 64 bytes for Ed25519, or ASN.1 DER over SHA-256 for P-256.
+	Signature []byte `protobuf:"bytes,2,opt,name=signature,proto3" json:"signature,omitempty"`
+	// Required. 16 random bytes, drawn for this request.
+	Nonce []byte `protobuf:"bytes,3,opt,name=nonce,proto3" json:"nonce,omitempty"`
+	// Up to 8 hashes of 32 bytes, from this request's leaf to the root. Empty for a single request.
+	Path          []byte `protobuf:"bytes,4,opt,name=path,proto3" json:"path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AuthorSignature) Reset() {
+	*x = AuthorSignature{}
+	mi := &file_quorate_v1_ledger_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AuthorSignature) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AuthorSignature) ProtoMessage() {}
+
+func (x *AuthorSignature) ProtoReflect() protoreflect.Message {
+	mi := &file_quorate_v1_ledger_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AuthorSignature.ProtoReflect.Descriptor instead.
+func (*AuthorSignature) Descriptor() ([]byte, []int) {
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *AuthorSignature) GetPublicKey() []byte {
+	if x != nil {
+		return x.PublicKey
+	}
+	return nil
+}
+
+func (x *AuthorSignature) GetSignature() []byte {
+	if x != nil {
+		return x.Signature
+	}
+	return nil
+}
+
+func (x *AuthorSignature) GetNonce() []byte {
+	if x != nil {
+		return x.Nonce
+	}
+	return nil
+}
+
+func (x *AuthorSignature) GetPath() []byte {
+	if x != nil {
+		return x.Path
+	}
+	return nil
+}
+
 // The result of a committed transaction.
 type CommitResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -688,7 +772,7 @@ type CommitResponse struct {
 
 func (x *CommitResponse) Reset() {
 	*x = CommitResponse{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[6]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -700,7 +784,7 @@ func (x *CommitResponse) String() string {
 func (*CommitResponse) ProtoMessage() {}
 
 func (x *CommitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[6]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -713,7 +797,7 @@ func (x *CommitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitResponse.ProtoReflect.Descriptor instead.
 func (*CommitResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{6}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CommitResponse) GetTransaction() *Transaction {
@@ -748,7 +832,7 @@ type CommitStreamRequest struct {
 
 func (x *CommitStreamRequest) Reset() {
 	*x = CommitStreamRequest{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[7]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -760,7 +844,7 @@ func (x *CommitStreamRequest) String() string {
 func (*CommitStreamRequest) ProtoMessage() {}
 
 func (x *CommitStreamRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[7]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -773,7 +857,7 @@ func (x *CommitStreamRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitStreamRequest.ProtoReflect.Descriptor instead.
 func (*CommitStreamRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{7}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CommitStreamRequest) GetCommits() []*StreamedCommit {
@@ -799,7 +883,7 @@ type StreamedCommit struct {
 
 func (x *StreamedCommit) Reset() {
 	*x = StreamedCommit{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[8]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -811,7 +895,7 @@ func (x *StreamedCommit) String() string {
 func (*StreamedCommit) ProtoMessage() {}
 
 func (x *StreamedCommit) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[8]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -824,7 +908,7 @@ func (x *StreamedCommit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamedCommit.ProtoReflect.Descriptor instead.
 func (*StreamedCommit) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{8}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *StreamedCommit) GetNumber() uint64 {
@@ -865,7 +949,7 @@ type CommitStreamResponse struct {
 
 func (x *CommitStreamResponse) Reset() {
 	*x = CommitStreamResponse{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[9]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -877,7 +961,7 @@ func (x *CommitStreamResponse) String() string {
 func (*CommitStreamResponse) ProtoMessage() {}
 
 func (x *CommitStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[9]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -890,7 +974,7 @@ func (x *CommitStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitStreamResponse.ProtoReflect.Descriptor instead.
 func (*CommitStreamResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{9}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CommitStreamResponse) GetLimits() *CommitStreamLimits {
@@ -927,7 +1011,7 @@ type CommitStreamLimits struct {
 
 func (x *CommitStreamLimits) Reset() {
 	*x = CommitStreamLimits{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[10]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -939,7 +1023,7 @@ func (x *CommitStreamLimits) String() string {
 func (*CommitStreamLimits) ProtoMessage() {}
 
 func (x *CommitStreamLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[10]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -952,7 +1036,7 @@ func (x *CommitStreamLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitStreamLimits.ProtoReflect.Descriptor instead.
 func (*CommitStreamLimits) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{10}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CommitStreamLimits) GetRequests() uint32 {
@@ -989,7 +1073,7 @@ type StreamedAnswer struct {
 
 func (x *StreamedAnswer) Reset() {
 	*x = StreamedAnswer{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[11]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1001,7 +1085,7 @@ func (x *StreamedAnswer) String() string {
 func (*StreamedAnswer) ProtoMessage() {}
 
 func (x *StreamedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[11]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1014,7 +1098,7 @@ func (x *StreamedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamedAnswer.ProtoReflect.Descriptor instead.
 func (*StreamedAnswer) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{11}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *StreamedAnswer) GetNumber() uint64 {
@@ -1089,7 +1173,7 @@ type CommitRefusal struct {
 
 func (x *CommitRefusal) Reset() {
 	*x = CommitRefusal{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[12]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1101,7 +1185,7 @@ func (x *CommitRefusal) String() string {
 func (*CommitRefusal) ProtoMessage() {}
 
 func (x *CommitRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[12]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1114,7 +1198,7 @@ func (x *CommitRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRefusal.ProtoReflect.Descriptor instead.
 func (*CommitRefusal) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{12}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CommitRefusal) GetCode() int32 {
@@ -1168,7 +1252,7 @@ type ReadOptions struct {
 
 func (x *ReadOptions) Reset() {
 	*x = ReadOptions{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[13]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1180,7 +1264,7 @@ func (x *ReadOptions) String() string {
 func (*ReadOptions) ProtoMessage() {}
 
 func (x *ReadOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[13]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1193,7 +1277,7 @@ func (x *ReadOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOptions.ProtoReflect.Descriptor instead.
 func (*ReadOptions) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{13}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ReadOptions) GetConsistency() isReadOptions_Consistency {
@@ -1303,7 +1387,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[14]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1315,7 +1399,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[14]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1328,7 +1412,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{14}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetRequest) GetLedger() string {
@@ -1370,7 +1454,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[15]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1382,7 +1466,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[15]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1395,7 +1479,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{15}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetResponse) GetCheckpoint() *CheckpointProof {
@@ -1441,7 +1525,7 @@ type GetManyRequest struct {
 
 func (x *GetManyRequest) Reset() {
 	*x = GetManyRequest{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[16]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1453,7 +1537,7 @@ func (x *GetManyRequest) String() string {
 func (*GetManyRequest) ProtoMessage() {}
 
 func (x *GetManyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[16]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1466,7 +1550,7 @@ func (x *GetManyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetManyRequest.ProtoReflect.Descriptor instead.
 func (*GetManyRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{16}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetManyRequest) GetLedger() string {
@@ -1505,7 +1589,7 @@ type GetManyResponse struct {
 
 func (x *GetManyResponse) Reset() {
 	*x = GetManyResponse{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[17]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1517,7 +1601,7 @@ func (x *GetManyResponse) String() string {
 func (*GetManyResponse) ProtoMessage() {}
 
 func (x *GetManyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[17]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1530,7 +1614,7 @@ func (x *GetManyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetManyResponse.ProtoReflect.Descriptor instead.
 func (*GetManyResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{17}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetManyResponse) GetCheckpoint() *CheckpointProof {
@@ -1567,7 +1651,7 @@ type KeyAnswer struct {
 
 func (x *KeyAnswer) Reset() {
 	*x = KeyAnswer{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[18]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1579,7 +1663,7 @@ func (x *KeyAnswer) String() string {
 func (*KeyAnswer) ProtoMessage() {}
 
 func (x *KeyAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[18]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1592,7 +1676,7 @@ func (x *KeyAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyAnswer.ProtoReflect.Descriptor instead.
 func (*KeyAnswer) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{18}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *KeyAnswer) GetStateProof() []byte {
@@ -1638,7 +1722,7 @@ type ScanRequest struct {
 
 func (x *ScanRequest) Reset() {
 	*x = ScanRequest{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[19]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1650,7 +1734,7 @@ func (x *ScanRequest) String() string {
 func (*ScanRequest) ProtoMessage() {}
 
 func (x *ScanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[19]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1663,7 +1747,7 @@ func (x *ScanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanRequest.ProtoReflect.Descriptor instead.
 func (*ScanRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{19}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ScanRequest) GetLedger() string {
@@ -1764,7 +1848,7 @@ type KeyRange struct {
 
 func (x *KeyRange) Reset() {
 	*x = KeyRange{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[20]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1776,7 +1860,7 @@ func (x *KeyRange) String() string {
 func (*KeyRange) ProtoMessage() {}
 
 func (x *KeyRange) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[20]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1789,7 +1873,7 @@ func (x *KeyRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyRange.ProtoReflect.Descriptor instead.
 func (*KeyRange) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{20}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *KeyRange) GetFirst() []byte {
@@ -1830,7 +1914,7 @@ type ScanResponse struct {
 
 func (x *ScanResponse) Reset() {
 	*x = ScanResponse{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[21]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1842,7 +1926,7 @@ func (x *ScanResponse) String() string {
 func (*ScanResponse) ProtoMessage() {}
 
 func (x *ScanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[21]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1855,7 +1939,7 @@ func (x *ScanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanResponse.ProtoReflect.Descriptor instead.
 func (*ScanResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{21}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ScanResponse) GetCheckpoint() *CheckpointProof {
@@ -1929,7 +2013,7 @@ type HistoryRequest struct {
 
 func (x *HistoryRequest) Reset() {
 	*x = HistoryRequest{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[22]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1941,7 +2025,7 @@ func (x *HistoryRequest) String() string {
 func (*HistoryRequest) ProtoMessage() {}
 
 func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[22]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1954,7 +2038,7 @@ func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRequest.ProtoReflect.Descriptor instead.
 func (*HistoryRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{22}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *HistoryRequest) GetLedger() string {
@@ -2022,7 +2106,7 @@ type HistoryResponse struct {
 
 func (x *HistoryResponse) Reset() {
 	*x = HistoryResponse{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[23]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2034,7 +2118,7 @@ func (x *HistoryResponse) String() string {
 func (*HistoryResponse) ProtoMessage() {}
 
 func (x *HistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[23]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2047,7 +2131,7 @@ func (x *HistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryResponse.ProtoReflect.Descriptor instead.
 func (*HistoryResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{23}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *HistoryResponse) GetCheckpoint() *CheckpointProof {
@@ -2121,7 +2205,7 @@ type GetTransactionRequest struct {
 
 func (x *GetTransactionRequest) Reset() {
 	*x = GetTransactionRequest{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[24]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2133,7 +2217,7 @@ func (x *GetTransactionRequest) String() string {
 func (*GetTransactionRequest) ProtoMessage() {}
 
 func (x *GetTransactionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[24]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2146,7 +2230,7 @@ func (x *GetTransactionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTransactionRequest.ProtoReflect.Descriptor instead.
 func (*GetTransactionRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{24}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetTransactionRequest) GetLedger() string {
@@ -2226,7 +2310,7 @@ type RequestName struct {
 
 func (x *RequestName) Reset() {
 	*x = RequestName{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[25]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2238,7 +2322,7 @@ func (x *RequestName) String() string {
 func (*RequestName) ProtoMessage() {}
 
 func (x *RequestName) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[25]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2251,7 +2335,7 @@ func (x *RequestName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestName.ProtoReflect.Descriptor instead.
 func (*RequestName) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{25}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RequestName) GetAuthor() string {
@@ -2281,7 +2365,7 @@ type GetTransactionResponse struct {
 
 func (x *GetTransactionResponse) Reset() {
 	*x = GetTransactionResponse{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[26]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2293,7 +2377,7 @@ func (x *GetTransactionResponse) String() string {
 func (*GetTransactionResponse) ProtoMessage() {}
 
 func (x *GetTransactionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[26]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2306,7 +2390,7 @@ func (x *GetTransactionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTransactionResponse.ProtoReflect.Descriptor instead.
 func (*GetTransactionResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{26}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetTransactionResponse) GetCheckpoint() *CheckpointProof {
@@ -2342,7 +2426,7 @@ type ListTransactionsRequest struct {
 
 func (x *ListTransactionsRequest) Reset() {
 	*x = ListTransactionsRequest{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[27]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2354,7 +2438,7 @@ func (x *ListTransactionsRequest) String() string {
 func (*ListTransactionsRequest) ProtoMessage() {}
 
 func (x *ListTransactionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[27]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2367,7 +2451,7 @@ func (x *ListTransactionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTransactionsRequest.ProtoReflect.Descriptor instead.
 func (*ListTransactionsRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{27}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListTransactionsRequest) GetLedger() string {
@@ -2416,7 +2500,7 @@ type ListTransactionsResponse struct {
 
 func (x *ListTransactionsResponse) Reset() {
 	*x = ListTransactionsResponse{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[28]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2428,7 +2512,7 @@ func (x *ListTransactionsResponse) String() string {
 func (*ListTransactionsResponse) ProtoMessage() {}
 
 func (x *ListTransactionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[28]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2441,7 +2525,7 @@ func (x *ListTransactionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTransactionsResponse.ProtoReflect.Descriptor instead.
 func (*ListTransactionsResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{28}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListTransactionsResponse) GetEntries() []*LogEntry {
@@ -2477,7 +2561,7 @@ type LogEntry struct {
 
 func (x *LogEntry) Reset() {
 	*x = LogEntry{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[29]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2489,7 +2573,7 @@ func (x *LogEntry) String() string {
 func (*LogEntry) ProtoMessage() {}
 
 func (x *LogEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[29]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2502,7 +2586,7 @@ func (x *LogEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEntry.ProtoReflect.Descriptor instead.
 func (*LogEntry) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{29}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LogEntry) GetIndex() uint64 {
@@ -2591,7 +2675,7 @@ type SubscribeRequest struct {
 
 func (x *SubscribeRequest) Reset() {
 	*x = SubscribeRequest{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[30]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2603,7 +2687,7 @@ func (x *SubscribeRequest) String() string {
 func (*SubscribeRequest) ProtoMessage() {}
 
 func (x *SubscribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[30]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2616,7 +2700,7 @@ func (x *SubscribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeRequest.ProtoReflect.Descriptor instead.
 func (*SubscribeRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{30}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SubscribeRequest) GetLedger() string {
@@ -2711,7 +2795,7 @@ type SubscribeResponse struct {
 
 func (x *SubscribeResponse) Reset() {
 	*x = SubscribeResponse{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[31]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2723,7 +2807,7 @@ func (x *SubscribeResponse) String() string {
 func (*SubscribeResponse) ProtoMessage() {}
 
 func (x *SubscribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[31]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2736,7 +2820,7 @@ func (x *SubscribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeResponse.ProtoReflect.Descriptor instead.
 func (*SubscribeResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{31}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SubscribeResponse) GetEntries() []*LogEntry {
@@ -2782,7 +2866,7 @@ type InclusionProofRequest struct {
 
 func (x *InclusionProofRequest) Reset() {
 	*x = InclusionProofRequest{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[32]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2794,7 +2878,7 @@ func (x *InclusionProofRequest) String() string {
 func (*InclusionProofRequest) ProtoMessage() {}
 
 func (x *InclusionProofRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[32]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2807,7 +2891,7 @@ func (x *InclusionProofRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InclusionProofRequest.ProtoReflect.Descriptor instead.
 func (*InclusionProofRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{32}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *InclusionProofRequest) GetLedger() string {
@@ -2848,7 +2932,7 @@ type InclusionProofResponse struct {
 
 func (x *InclusionProofResponse) Reset() {
 	*x = InclusionProofResponse{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[33]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2860,7 +2944,7 @@ func (x *InclusionProofResponse) String() string {
 func (*InclusionProofResponse) ProtoMessage() {}
 
 func (x *InclusionProofResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[33]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2873,7 +2957,7 @@ func (x *InclusionProofResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InclusionProofResponse.ProtoReflect.Descriptor instead.
 func (*InclusionProofResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{33}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *InclusionProofResponse) GetIndex() uint64 {
@@ -2919,7 +3003,7 @@ type ConsistencyProofRequest struct {
 
 func (x *ConsistencyProofRequest) Reset() {
 	*x = ConsistencyProofRequest{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[34]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2931,7 +3015,7 @@ func (x *ConsistencyProofRequest) String() string {
 func (*ConsistencyProofRequest) ProtoMessage() {}
 
 func (x *ConsistencyProofRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[34]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2944,7 +3028,7 @@ func (x *ConsistencyProofRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsistencyProofRequest.ProtoReflect.Descriptor instead.
 func (*ConsistencyProofRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{34}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ConsistencyProofRequest) GetLedger() string {
@@ -2983,7 +3067,7 @@ type ConsistencyProofResponse struct {
 
 func (x *ConsistencyProofResponse) Reset() {
 	*x = ConsistencyProofResponse{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[35]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2995,7 +3079,7 @@ func (x *ConsistencyProofResponse) String() string {
 func (*ConsistencyProofResponse) ProtoMessage() {}
 
 func (x *ConsistencyProofResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[35]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3008,7 +3092,7 @@ func (x *ConsistencyProofResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsistencyProofResponse.ProtoReflect.Descriptor instead.
 func (*ConsistencyProofResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{35}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ConsistencyProofResponse) GetOldSize() uint64 {
@@ -3056,7 +3140,7 @@ type GetCheckpointRequest struct {
 
 func (x *GetCheckpointRequest) Reset() {
 	*x = GetCheckpointRequest{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[36]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3068,7 +3152,7 @@ func (x *GetCheckpointRequest) String() string {
 func (*GetCheckpointRequest) ProtoMessage() {}
 
 func (x *GetCheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[36]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3081,7 +3165,7 @@ func (x *GetCheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCheckpointRequest.ProtoReflect.Descriptor instead.
 func (*GetCheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{36}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GetCheckpointRequest) GetLedger() string {
@@ -3144,7 +3228,7 @@ type GetCheckpointResponse struct {
 
 func (x *GetCheckpointResponse) Reset() {
 	*x = GetCheckpointResponse{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[37]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3156,7 +3240,7 @@ func (x *GetCheckpointResponse) String() string {
 func (*GetCheckpointResponse) ProtoMessage() {}
 
 func (x *GetCheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[37]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3169,7 +3253,7 @@ func (x *GetCheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCheckpointResponse.ProtoReflect.Descriptor instead.
 func (*GetCheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{37}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *GetCheckpointResponse) GetCheckpoint() *CheckpointProof {
@@ -3195,7 +3279,7 @@ type CreateLedgerRequest struct {
 
 func (x *CreateLedgerRequest) Reset() {
 	*x = CreateLedgerRequest{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[38]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3207,7 +3291,7 @@ func (x *CreateLedgerRequest) String() string {
 func (*CreateLedgerRequest) ProtoMessage() {}
 
 func (x *CreateLedgerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[38]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3220,7 +3304,7 @@ func (x *CreateLedgerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateLedgerRequest.ProtoReflect.Descriptor instead.
 func (*CreateLedgerRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{38}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CreateLedgerRequest) GetLedger() string {
@@ -3257,7 +3341,7 @@ type CreateLedgerResponse struct {
 
 func (x *CreateLedgerResponse) Reset() {
 	*x = CreateLedgerResponse{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[39]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3269,7 +3353,7 @@ func (x *CreateLedgerResponse) String() string {
 func (*CreateLedgerResponse) ProtoMessage() {}
 
 func (x *CreateLedgerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[39]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3282,7 +3366,7 @@ func (x *CreateLedgerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateLedgerResponse.ProtoReflect.Descriptor instead.
 func (*CreateLedgerResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{39}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CreateLedgerResponse) GetLedger() *LedgerInfo {
@@ -3308,7 +3392,7 @@ type ListLedgersRequest struct {
 
 func (x *ListLedgersRequest) Reset() {
 	*x = ListLedgersRequest{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[40]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3320,7 +3404,7 @@ func (x *ListLedgersRequest) String() string {
 func (*ListLedgersRequest) ProtoMessage() {}
 
 func (x *ListLedgersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[40]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3333,7 +3417,7 @@ func (x *ListLedgersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLedgersRequest.ProtoReflect.Descriptor instead.
 func (*ListLedgersRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{40}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{41}
 }
 
 // The cluster's ledgers.
@@ -3347,7 +3431,7 @@ type ListLedgersResponse struct {
 
 func (x *ListLedgersResponse) Reset() {
 	*x = ListLedgersResponse{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[41]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3359,7 +3443,7 @@ func (x *ListLedgersResponse) String() string {
 func (*ListLedgersResponse) ProtoMessage() {}
 
 func (x *ListLedgersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[41]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3372,7 +3456,7 @@ func (x *ListLedgersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLedgersResponse.ProtoReflect.Descriptor instead.
 func (*ListLedgersResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{41}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListLedgersResponse) GetLedgers() []*LedgerInfo {
@@ -3403,7 +3487,7 @@ type LedgerInfo struct {
 
 func (x *LedgerInfo) Reset() {
 	*x = LedgerInfo{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[42]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3415,7 +3499,7 @@ func (x *LedgerInfo) String() string {
 func (*LedgerInfo) ProtoMessage() {}
 
 func (x *LedgerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[42]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3428,7 +3512,7 @@ func (x *LedgerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LedgerInfo.ProtoReflect.Descriptor instead.
 func (*LedgerInfo) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{42}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *LedgerInfo) GetName() string {
@@ -3488,7 +3572,7 @@ type LedgerFreeze struct {
 
 func (x *LedgerFreeze) Reset() {
 	*x = LedgerFreeze{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[43]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3500,7 +3584,7 @@ func (x *LedgerFreeze) String() string {
 func (*LedgerFreeze) ProtoMessage() {}
 
 func (x *LedgerFreeze) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[43]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3513,7 +3597,7 @@ func (x *LedgerFreeze) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LedgerFreeze.ProtoReflect.Descriptor instead.
 func (*LedgerFreeze) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{43}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *LedgerFreeze) GetFrozen() bool {
@@ -3551,7 +3635,7 @@ type ListEpochsRequest struct {
 
 func (x *ListEpochsRequest) Reset() {
 	*x = ListEpochsRequest{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[44]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3563,7 +3647,7 @@ func (x *ListEpochsRequest) String() string {
 func (*ListEpochsRequest) ProtoMessage() {}
 
 func (x *ListEpochsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[44]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3576,7 +3660,7 @@ func (x *ListEpochsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEpochsRequest.ProtoReflect.Descriptor instead.
 func (*ListEpochsRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{44}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListEpochsRequest) GetFromEpoch() uint64 {
@@ -3607,7 +3691,7 @@ type ListEpochsResponse struct {
 
 func (x *ListEpochsResponse) Reset() {
 	*x = ListEpochsResponse{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[45]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3619,7 +3703,7 @@ func (x *ListEpochsResponse) String() string {
 func (*ListEpochsResponse) ProtoMessage() {}
 
 func (x *ListEpochsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[45]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3632,7 +3716,7 @@ func (x *ListEpochsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEpochsResponse.ProtoReflect.Descriptor instead.
 func (*ListEpochsResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{45}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ListEpochsResponse) GetEpochs() []*EpochProof {
@@ -3667,7 +3751,7 @@ type EpochProof struct {
 
 func (x *EpochProof) Reset() {
 	*x = EpochProof{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[46]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3679,7 +3763,7 @@ func (x *EpochProof) String() string {
 func (*EpochProof) ProtoMessage() {}
 
 func (x *EpochProof) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[46]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3692,7 +3776,7 @@ func (x *EpochProof) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpochProof.ProtoReflect.Descriptor instead.
 func (*EpochProof) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{46}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *EpochProof) GetEpoch() uint64 {
@@ -3732,7 +3816,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[47]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3744,7 +3828,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[47]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3757,7 +3841,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{47}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{48}
 }
 
 // A node's unproven report on itself and the cluster.
@@ -3848,7 +3932,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[48]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3860,7 +3944,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[48]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3873,7 +3957,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{48}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *StatusResponse) GetVersion() string {
@@ -4142,7 +4226,7 @@ type ErasureStatus struct {
 
 func (x *ErasureStatus) Reset() {
 	*x = ErasureStatus{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[49]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4154,7 +4238,7 @@ func (x *ErasureStatus) String() string {
 func (*ErasureStatus) ProtoMessage() {}
 
 func (x *ErasureStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[49]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4167,7 +4251,7 @@ func (x *ErasureStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasureStatus.ProtoReflect.Descriptor instead.
 func (*ErasureStatus) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{49}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ErasureStatus) GetValues() uint64 {
@@ -4197,7 +4281,7 @@ type RefusedPeer struct {
 
 func (x *RefusedPeer) Reset() {
 	*x = RefusedPeer{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[50]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4209,7 +4293,7 @@ func (x *RefusedPeer) String() string {
 func (*RefusedPeer) ProtoMessage() {}
 
 func (x *RefusedPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[50]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4222,7 +4306,7 @@ func (x *RefusedPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefusedPeer.ProtoReflect.Descriptor instead.
 func (*RefusedPeer) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{50}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RefusedPeer) GetNodeId() uint64 {
@@ -4262,7 +4346,7 @@ type WitnessStatus struct {
 
 func (x *WitnessStatus) Reset() {
 	*x = WitnessStatus{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[51]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4274,7 +4358,7 @@ func (x *WitnessStatus) String() string {
 func (*WitnessStatus) ProtoMessage() {}
 
 func (x *WitnessStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[51]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4287,7 +4371,7 @@ func (x *WitnessStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessStatus.ProtoReflect.Descriptor instead.
 func (*WitnessStatus) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{51}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *WitnessStatus) GetName() string {
@@ -4358,7 +4442,7 @@ type SnapshotTransfer struct {
 
 func (x *SnapshotTransfer) Reset() {
 	*x = SnapshotTransfer{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[52]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4370,7 +4454,7 @@ func (x *SnapshotTransfer) String() string {
 func (*SnapshotTransfer) ProtoMessage() {}
 
 func (x *SnapshotTransfer) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[52]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4383,7 +4467,7 @@ func (x *SnapshotTransfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTransfer.ProtoReflect.Descriptor instead.
 func (*SnapshotTransfer) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{52}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SnapshotTransfer) GetDirection() string {
@@ -4444,7 +4528,7 @@ type LedgerStatus struct {
 
 func (x *LedgerStatus) Reset() {
 	*x = LedgerStatus{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[53]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4456,7 +4540,7 @@ func (x *LedgerStatus) String() string {
 func (*LedgerStatus) ProtoMessage() {}
 
 func (x *LedgerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[53]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4469,7 +4553,7 @@ func (x *LedgerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LedgerStatus.ProtoReflect.Descriptor instead.
 func (*LedgerStatus) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{53}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *LedgerStatus) GetName() string {
@@ -4542,7 +4626,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[54]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4554,7 +4638,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[54]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4567,7 +4651,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{54}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Member) GetNodeId() uint64 {
@@ -4629,7 +4713,7 @@ type LoginRequest struct {
 
 func (x *LoginRequest) Reset() {
 	*x = LoginRequest{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[55]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4641,7 +4725,7 @@ func (x *LoginRequest) String() string {
 func (*LoginRequest) ProtoMessage() {}
 
 func (x *LoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[55]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4654,7 +4738,7 @@ func (x *LoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoginRequest.ProtoReflect.Descriptor instead.
 func (*LoginRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{55}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *LoginRequest) GetToken() string {
@@ -4686,7 +4770,7 @@ type LoginResponse struct {
 
 func (x *LoginResponse) Reset() {
 	*x = LoginResponse{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[56]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4698,7 +4782,7 @@ func (x *LoginResponse) String() string {
 func (*LoginResponse) ProtoMessage() {}
 
 func (x *LoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[56]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4711,7 +4795,7 @@ func (x *LoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoginResponse.ProtoReflect.Descriptor instead.
 func (*LoginResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{56}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *LoginResponse) GetPrincipal() string {
@@ -4747,7 +4831,7 @@ type SubmitEvidenceRequest struct {
 
 func (x *SubmitEvidenceRequest) Reset() {
 	*x = SubmitEvidenceRequest{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[57]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4759,7 +4843,7 @@ func (x *SubmitEvidenceRequest) String() string {
 func (*SubmitEvidenceRequest) ProtoMessage() {}
 
 func (x *SubmitEvidenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[57]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4772,7 +4856,7 @@ func (x *SubmitEvidenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitEvidenceRequest.ProtoReflect.Descriptor instead.
 func (*SubmitEvidenceRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{57}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SubmitEvidenceRequest) GetEvidence() string {
@@ -4793,7 +4877,7 @@ type SubmitEvidenceResponse struct {
 
 func (x *SubmitEvidenceResponse) Reset() {
 	*x = SubmitEvidenceResponse{}
-	mi := &file_quorate_v1_ledger_proto_msgTypes[58]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4805,7 +4889,7 @@ func (x *SubmitEvidenceResponse) String() string {
 func (*SubmitEvidenceResponse) ProtoMessage() {}
 
 func (x *SubmitEvidenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_ledger_proto_msgTypes[58]
+	mi := &file_quorate_v1_ledger_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4818,7 +4902,7 @@ func (x *SubmitEvidenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitEvidenceResponse.ProtoReflect.Descriptor instead.
 func (*SubmitEvidenceResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{58}
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SubmitEvidenceResponse) GetConvictedNodes() []uint64 {
@@ -4861,7 +4945,7 @@ const file_quorate_v1_ledger_proto_rawDesc = "" +
 	"\x0frevision_equals\x18\x04 \x01(\x04H\x00R\x0erevisionEquals\x12.\n" +
 	"\x12not_modified_after\x18\x05 \x01(\x04H\x00R\x10notModifiedAfter\x12\x17\n" +
 	"\x06act_as\x18\x06 \x01(\bH\x00R\x05actAsB\v\n" +
-	"\tcondition\"\xa7\x03\n" +
+	"\tcondition\"\xef\x03\n" +
 	"\rCommitRequest\x12\x16\n" +
 	"\x06ledger\x18\x01 \x01(\tR\x06ledger\x12'\n" +
 	"\x0fidempotency_key\x18\x02 \x01(\fR\x0eidempotencyKey\x12\x1b\n" +
@@ -4874,7 +4958,14 @@ const file_quorate_v1_ledger_proto_rawDesc = "" +
 	"\twitnesses\x18\t \x03(\aR\twitnesses\x12#\n" +
 	"\rmin_witnesses\x18\n" +
 	" \x01(\rR\fminWitnesses\x12\x1c\n" +
-	"\tsignature\x18\v \x01(\fR\tsignature\"\x9e\x01\n" +
+	"\tsignature\x18\v \x01(\fR\tsignature\x12F\n" +
+	"\x10author_signature\x18\f \x01(\v2\x1b.quorate.v1.AuthorSignatureR\x0fauthorSignature\"x\n" +
+	"\x0fAuthorSignature\x12\x1d\n" +
+	"\n" +
+	"public_key\x18\x01 \x01(\fR\tpublicKey\x12\x1c\n" +
+	"\tsignature\x18\x02 \x01(\fR\tsignature\x12\x14\n" +
+	"\x05nonce\x18\x03 \x01(\fR\x05nonce\x12\x12\n" +
+	"\x04path\x18\x04 \x01(\fR\x04path\"\x9e\x01\n" +
 	"\x0eCommitResponse\x129\n" +
 	"\vtransaction\x18\x01 \x01(\v2\x17.quorate.v1.TransactionR\vtransaction\x12;\n" +
 	"\n" +
@@ -5247,7 +5338,7 @@ func file_quorate_v1_ledger_proto_rawDescGZIP() []byte {
 }
 
 var file_quorate_v1_ledger_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_quorate_v1_ledger_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
+var file_quorate_v1_ledger_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_quorate_v1_ledger_proto_goTypes = []any{
 	(Wait)(0),                        // 0: quorate.v1.Wait
 	(*Write)(nil),                    // 1: quorate.v1.Write
@@ -5256,65 +5347,66 @@ var file_quorate_v1_ledger_proto_goTypes = []any{
 	(*Erase)(nil),                    // 4: quorate.v1.Erase
 	(*Precondition)(nil),             // 5: quorate.v1.Precondition
 	(*CommitRequest)(nil),            // 6: quorate.v1.CommitRequest
-	(*CommitResponse)(nil),           // 7: quorate.v1.CommitResponse
-	(*CommitStreamRequest)(nil),      // 8: quorate.v1.CommitStreamRequest
-	(*StreamedCommit)(nil),           // 9: quorate.v1.StreamedCommit
-	(*CommitStreamResponse)(nil),     // 10: quorate.v1.CommitStreamResponse
-	(*CommitStreamLimits)(nil),       // 11: quorate.v1.CommitStreamLimits
-	(*StreamedAnswer)(nil),           // 12: quorate.v1.StreamedAnswer
-	(*CommitRefusal)(nil),            // 13: quorate.v1.CommitRefusal
-	(*ReadOptions)(nil),              // 14: quorate.v1.ReadOptions
-	(*GetRequest)(nil),               // 15: quorate.v1.GetRequest
-	(*GetResponse)(nil),              // 16: quorate.v1.GetResponse
-	(*GetManyRequest)(nil),           // 17: quorate.v1.GetManyRequest
-	(*GetManyResponse)(nil),          // 18: quorate.v1.GetManyResponse
-	(*KeyAnswer)(nil),                // 19: quorate.v1.KeyAnswer
-	(*ScanRequest)(nil),              // 20: quorate.v1.ScanRequest
-	(*KeyRange)(nil),                 // 21: quorate.v1.KeyRange
-	(*ScanResponse)(nil),             // 22: quorate.v1.ScanResponse
-	(*HistoryRequest)(nil),           // 23: quorate.v1.HistoryRequest
-	(*HistoryResponse)(nil),          // 24: quorate.v1.HistoryResponse
-	(*GetTransactionRequest)(nil),    // 25: quorate.v1.GetTransactionRequest
-	(*RequestName)(nil),              // 26: quorate.v1.RequestName
-	(*GetTransactionResponse)(nil),   // 27: quorate.v1.GetTransactionResponse
-	(*ListTransactionsRequest)(nil),  // 28: quorate.v1.ListTransactionsRequest
-	(*ListTransactionsResponse)(nil), // 29: quorate.v1.ListTransactionsResponse
-	(*LogEntry)(nil),                 // 30: quorate.v1.LogEntry
-	(*SubscribeRequest)(nil),         // 31: quorate.v1.SubscribeRequest
-	(*SubscribeResponse)(nil),        // 32: quorate.v1.SubscribeResponse
-	(*InclusionProofRequest)(nil),    // 33: quorate.v1.InclusionProofRequest
-	(*InclusionProofResponse)(nil),   // 34: quorate.v1.InclusionProofResponse
-	(*ConsistencyProofRequest)(nil),  // 35: quorate.v1.ConsistencyProofRequest
-	(*ConsistencyProofResponse)(nil), // 36: quorate.v1.ConsistencyProofResponse
-	(*GetCheckpointRequest)(nil),     // 37: quorate.v1.GetCheckpointRequest
-	(*GetCheckpointResponse)(nil),    // 38: quorate.v1.GetCheckpointResponse
-	(*CreateLedgerRequest)(nil),      // 39: quorate.v1.CreateLedgerRequest
-	(*CreateLedgerResponse)(nil),     // 40: quorate.v1.CreateLedgerResponse
-	(*ListLedgersRequest)(nil),       // 41: quorate.v1.ListLedgersRequest
-	(*ListLedgersResponse)(nil),      // 42: quorate.v1.ListLedgersResponse
-	(*LedgerInfo)(nil),               // 43: quorate.v1.LedgerInfo
-	(*LedgerFreeze)(nil),             // 44: quorate.v1.LedgerFreeze
-	(*ListEpochsRequest)(nil),        // 45: quorate.v1.ListEpochsRequest
-	(*ListEpochsResponse)(nil),       // 46: quorate.v1.ListEpochsResponse
-	(*EpochProof)(nil),               // 47: quorate.v1.EpochProof
-	(*StatusRequest)(nil),            // 48: quorate.v1.StatusRequest
-	(*StatusResponse)(nil),           // 49: quorate.v1.StatusResponse
-	(*ErasureStatus)(nil),            // 50: quorate.v1.ErasureStatus
-	(*RefusedPeer)(nil),              // 51: quorate.v1.RefusedPeer
-	(*WitnessStatus)(nil),            // 52: quorate.v1.WitnessStatus
-	(*SnapshotTransfer)(nil),         // 53: quorate.v1.SnapshotTransfer
-	(*LedgerStatus)(nil),             // 54: quorate.v1.LedgerStatus
-	(*Member)(nil),                   // 55: quorate.v1.Member
-	(*LoginRequest)(nil),             // 56: quorate.v1.LoginRequest
-	(*LoginResponse)(nil),            // 57: quorate.v1.LoginResponse
-	(*SubmitEvidenceRequest)(nil),    // 58: quorate.v1.SubmitEvidenceRequest
-	(*SubmitEvidenceResponse)(nil),   // 59: quorate.v1.SubmitEvidenceResponse
-	(*Transaction)(nil),              // 60: quorate.v1.Transaction
-	(*CheckpointProof)(nil),          // 61: quorate.v1.CheckpointProof
-	(*ErrorDetail)(nil),              // 62: quorate.v1.ErrorDetail
-	(*Item)(nil),                     // 63: quorate.v1.Item
-	(*Content)(nil),                  // 64: quorate.v1.Content
-	(*Operation)(nil),                // 65: quorate.v1.Operation
+	(*AuthorSignature)(nil),          // 7: quorate.v1.AuthorSignature
+	(*CommitResponse)(nil),           // 8: quorate.v1.CommitResponse
+	(*CommitStreamRequest)(nil),      // 9: quorate.v1.CommitStreamRequest
+	(*StreamedCommit)(nil),           // 10: quorate.v1.StreamedCommit
+	(*CommitStreamResponse)(nil),     // 11: quorate.v1.CommitStreamResponse
+	(*CommitStreamLimits)(nil),       // 12: quorate.v1.CommitStreamLimits
+	(*StreamedAnswer)(nil),           // 13: quorate.v1.StreamedAnswer
+	(*CommitRefusal)(nil),            // 14: quorate.v1.CommitRefusal
+	(*ReadOptions)(nil),              // 15: quorate.v1.ReadOptions
+	(*GetRequest)(nil),               // 16: quorate.v1.GetRequest
+	(*GetResponse)(nil),              // 17: quorate.v1.GetResponse
+	(*GetManyRequest)(nil),           // 18: quorate.v1.GetManyRequest
+	(*GetManyResponse)(nil),          // 19: quorate.v1.GetManyResponse
+	(*KeyAnswer)(nil),                // 20: quorate.v1.KeyAnswer
+	(*ScanRequest)(nil),              // 21: quorate.v1.ScanRequest
+	(*KeyRange)(nil),                 // 22: quorate.v1.KeyRange
+	(*ScanResponse)(nil),             // 23: quorate.v1.ScanResponse
+	(*HistoryRequest)(nil),           // 24: quorate.v1.HistoryRequest
+	(*HistoryResponse)(nil),          // 25: quorate.v1.HistoryResponse
+	(*GetTransactionRequest)(nil),    // 26: quorate.v1.GetTransactionRequest
+	(*RequestName)(nil),              // 27: quorate.v1.RequestName
+	(*GetTransactionResponse)(nil),   // 28: quorate.v1.GetTransactionResponse
+	(*ListTransactionsRequest)(nil),  // 29: quorate.v1.ListTransactionsRequest
+	(*ListTransactionsResponse)(nil), // 30: quorate.v1.ListTransactionsResponse
+	(*LogEntry)(nil),                 // 31: quorate.v1.LogEntry
+	(*SubscribeRequest)(nil),         // 32: quorate.v1.SubscribeRequest
+	(*SubscribeResponse)(nil),        // 33: quorate.v1.SubscribeResponse
+	(*InclusionProofRequest)(nil),    // 34: quorate.v1.InclusionProofRequest
+	(*InclusionProofResponse)(nil),   // 35: quorate.v1.InclusionProofResponse
+	(*ConsistencyProofRequest)(nil),  // 36: quorate.v1.ConsistencyProofRequest
+	(*ConsistencyProofResponse)(nil), // 37: quorate.v1.ConsistencyProofResponse
+	(*GetCheckpointRequest)(nil),     // 38: quorate.v1.GetCheckpointRequest
+	(*GetCheckpointResponse)(nil),    // 39: quorate.v1.GetCheckpointResponse
+	(*CreateLedgerRequest)(nil),      // 40: quorate.v1.CreateLedgerRequest
+	(*CreateLedgerResponse)(nil),     // 41: quorate.v1.CreateLedgerResponse
+	(*ListLedgersRequest)(nil),       // 42: quorate.v1.ListLedgersRequest
+	(*ListLedgersResponse)(nil),      // 43: quorate.v1.ListLedgersResponse
+	(*LedgerInfo)(nil),               // 44: quorate.v1.LedgerInfo
+	(*LedgerFreeze)(nil),             // 45: quorate.v1.LedgerFreeze
+	(*ListEpochsRequest)(nil),        // 46: quorate.v1.ListEpochsRequest
+	(*ListEpochsResponse)(nil),       // 47: quorate.v1.ListEpochsResponse
+	(*EpochProof)(nil),               // 48: quorate.v1.EpochProof
+	(*StatusRequest)(nil),            // 49: quorate.v1.StatusRequest
+	(*StatusResponse)(nil),           // 50: quorate.v1.StatusResponse
+	(*ErasureStatus)(nil),            // 51: quorate.v1.ErasureStatus
+	(*RefusedPeer)(nil),              // 52: quorate.v1.RefusedPeer
+	(*WitnessStatus)(nil),            // 53: quorate.v1.WitnessStatus
+	(*SnapshotTransfer)(nil),         // 54: quorate.v1.SnapshotTransfer
+	(*LedgerStatus)(nil),             // 55: quorate.v1.LedgerStatus
+	(*Member)(nil),                   // 56: quorate.v1.Member
+	(*LoginRequest)(nil),             // 57: quorate.v1.LoginRequest
+	(*LoginResponse)(nil),            // 58: quorate.v1.LoginResponse
+	(*SubmitEvidenceRequest)(nil),    // 59: quorate.v1.SubmitEvidenceRequest
+	(*SubmitEvidenceResponse)(nil),   // 60: quorate.v1.SubmitEvidenceResponse
+	(*Transaction)(nil),              // 61: quorate.v1.Transaction
+	(*CheckpointProof)(nil),          // 62: quorate.v1.CheckpointProof
+	(*ErrorDetail)(nil),              // 63: quorate.v1.ErrorDetail
+	(*Item)(nil),                     // 64: quorate.v1.Item
+	(*Content)(nil),                  // 65: quorate.v1.Content
+	(*Operation)(nil),                // 66: quorate.v1.Operation
 }
 var file_quorate_v1_ledger_proto_depIdxs = []int32{
 	2,  // 0: quorate.v1.Write.put:type_name -> quorate.v1.Put
@@ -5323,97 +5415,98 @@ var file_quorate_v1_ledger_proto_depIdxs = []int32{
 	1,  // 3: quorate.v1.CommitRequest.writes:type_name -> quorate.v1.Write
 	5,  // 4: quorate.v1.CommitRequest.preconditions:type_name -> quorate.v1.Precondition
 	0,  // 5: quorate.v1.CommitRequest.wait:type_name -> quorate.v1.Wait
-	60, // 6: quorate.v1.CommitResponse.transaction:type_name -> quorate.v1.Transaction
-	61, // 7: quorate.v1.CommitResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
-	9,  // 8: quorate.v1.CommitStreamRequest.commits:type_name -> quorate.v1.StreamedCommit
-	6,  // 9: quorate.v1.StreamedCommit.request:type_name -> quorate.v1.CommitRequest
-	11, // 10: quorate.v1.CommitStreamResponse.limits:type_name -> quorate.v1.CommitStreamLimits
-	61, // 11: quorate.v1.CommitStreamResponse.checkpoints:type_name -> quorate.v1.CheckpointProof
-	12, // 12: quorate.v1.CommitStreamResponse.answers:type_name -> quorate.v1.StreamedAnswer
-	7,  // 13: quorate.v1.StreamedAnswer.response:type_name -> quorate.v1.CommitResponse
-	13, // 14: quorate.v1.StreamedAnswer.refusal:type_name -> quorate.v1.CommitRefusal
-	62, // 15: quorate.v1.CommitRefusal.detail:type_name -> quorate.v1.ErrorDetail
-	14, // 16: quorate.v1.GetRequest.options:type_name -> quorate.v1.ReadOptions
-	61, // 17: quorate.v1.GetResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
-	63, // 18: quorate.v1.GetResponse.item:type_name -> quorate.v1.Item
-	14, // 19: quorate.v1.GetManyRequest.options:type_name -> quorate.v1.ReadOptions
-	61, // 20: quorate.v1.GetManyResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
-	19, // 21: quorate.v1.GetManyResponse.answers:type_name -> quorate.v1.KeyAnswer
-	63, // 22: quorate.v1.KeyAnswer.item:type_name -> quorate.v1.Item
-	21, // 23: quorate.v1.ScanRequest.range:type_name -> quorate.v1.KeyRange
-	14, // 24: quorate.v1.ScanRequest.options:type_name -> quorate.v1.ReadOptions
-	61, // 25: quorate.v1.ScanResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
-	21, // 26: quorate.v1.ScanResponse.covered:type_name -> quorate.v1.KeyRange
-	63, // 27: quorate.v1.ScanResponse.items:type_name -> quorate.v1.Item
-	14, // 28: quorate.v1.HistoryRequest.options:type_name -> quorate.v1.ReadOptions
-	61, // 29: quorate.v1.HistoryResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
-	60, // 30: quorate.v1.HistoryResponse.superseded_by:type_name -> quorate.v1.Transaction
-	60, // 31: quorate.v1.HistoryResponse.writes:type_name -> quorate.v1.Transaction
-	60, // 32: quorate.v1.HistoryResponse.erasures:type_name -> quorate.v1.Transaction
-	26, // 33: quorate.v1.GetTransactionRequest.request:type_name -> quorate.v1.RequestName
-	14, // 34: quorate.v1.GetTransactionRequest.options:type_name -> quorate.v1.ReadOptions
-	61, // 35: quorate.v1.GetTransactionResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
-	60, // 36: quorate.v1.GetTransactionResponse.transaction:type_name -> quorate.v1.Transaction
-	30, // 37: quorate.v1.ListTransactionsResponse.entries:type_name -> quorate.v1.LogEntry
-	64, // 38: quorate.v1.LogEntry.contents:type_name -> quorate.v1.Content
-	65, // 39: quorate.v1.LogEntry.decoded:type_name -> quorate.v1.Operation
-	30, // 40: quorate.v1.SubscribeResponse.entries:type_name -> quorate.v1.LogEntry
-	61, // 41: quorate.v1.SubscribeResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
-	61, // 42: quorate.v1.GetCheckpointResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
-	43, // 43: quorate.v1.CreateLedgerResponse.ledger:type_name -> quorate.v1.LedgerInfo
-	60, // 44: quorate.v1.CreateLedgerResponse.transaction:type_name -> quorate.v1.Transaction
-	43, // 45: quorate.v1.ListLedgersResponse.ledgers:type_name -> quorate.v1.LedgerInfo
-	44, // 46: quorate.v1.LedgerInfo.freeze:type_name -> quorate.v1.LedgerFreeze
-	47, // 47: quorate.v1.ListEpochsResponse.epochs:type_name -> quorate.v1.EpochProof
-	61, // 48: quorate.v1.EpochProof.checkpoint:type_name -> quorate.v1.CheckpointProof
-	63, // 49: quorate.v1.EpochProof.item:type_name -> quorate.v1.Item
-	54, // 50: quorate.v1.StatusResponse.ledgers:type_name -> quorate.v1.LedgerStatus
-	55, // 51: quorate.v1.StatusResponse.members:type_name -> quorate.v1.Member
-	53, // 52: quorate.v1.StatusResponse.transfers:type_name -> quorate.v1.SnapshotTransfer
-	52, // 53: quorate.v1.StatusResponse.witnesses:type_name -> quorate.v1.WitnessStatus
-	51, // 54: quorate.v1.StatusResponse.refused_peers:type_name -> quorate.v1.RefusedPeer
-	50, // 55: quorate.v1.StatusResponse.erasure:type_name -> quorate.v1.ErasureStatus
-	6,  // 56: quorate.v1.Ledger.Commit:input_type -> quorate.v1.CommitRequest
-	8,  // 57: quorate.v1.Ledger.CommitStream:input_type -> quorate.v1.CommitStreamRequest
-	15, // 58: quorate.v1.Ledger.Get:input_type -> quorate.v1.GetRequest
-	17, // 59: quorate.v1.Ledger.GetMany:input_type -> quorate.v1.GetManyRequest
-	20, // 60: quorate.v1.Ledger.Scan:input_type -> quorate.v1.ScanRequest
-	23, // 61: quorate.v1.Ledger.History:input_type -> quorate.v1.HistoryRequest
-	25, // 62: quorate.v1.Ledger.GetTransaction:input_type -> quorate.v1.GetTransactionRequest
-	28, // 63: quorate.v1.Ledger.ListTransactions:input_type -> quorate.v1.ListTransactionsRequest
-	31, // 64: quorate.v1.Ledger.Subscribe:input_type -> quorate.v1.SubscribeRequest
-	33, // 65: quorate.v1.Ledger.InclusionProof:input_type -> quorate.v1.InclusionProofRequest
-	35, // 66: quorate.v1.Ledger.ConsistencyProof:input_type -> quorate.v1.ConsistencyProofRequest
-	37, // 67: quorate.v1.Ledger.GetCheckpoint:input_type -> quorate.v1.GetCheckpointRequest
-	39, // 68: quorate.v1.Ledger.CreateLedger:input_type -> quorate.v1.CreateLedgerRequest
-	41, // 69: quorate.v1.Ledger.ListLedgers:input_type -> quorate.v1.ListLedgersRequest
-	45, // 70: quorate.v1.Ledger.ListEpochs:input_type -> quorate.v1.ListEpochsRequest
-	56, // 71: quorate.v1.Ledger.Login:input_type -> quorate.v1.LoginRequest
-	48, // 72: quorate.v1.Ledger.Status:input_type -> quorate.v1.StatusRequest
-	58, // 73: quorate.v1.Ledger.SubmitEvidence:input_type -> quorate.v1.SubmitEvidenceRequest
-	7,  // 74: quorate.v1.Ledger.Commit:output_type -> quorate.v1.CommitResponse
-	10, // 75: quorate.v1.Ledger.CommitStream:output_type -> quorate.v1.CommitStreamResponse
-	16, // 76: quorate.v1.Ledger.Get:output_type -> quorate.v1.GetResponse
-	18, // 77: quorate.v1.Ledger.GetMany:output_type -> quorate.v1.GetManyResponse
-	22, // 78: quorate.v1.Ledger.Scan:output_type -> quorate.v1.ScanResponse
-	24, // 79: quorate.v1.Ledger.History:output_type -> quorate.v1.HistoryResponse
-	27, // 80: quorate.v1.Ledger.GetTransaction:output_type -> quorate.v1.GetTransactionResponse
-	29, // 81: quorate.v1.Ledger.ListTransactions:output_type -> quorate.v1.ListTransactionsResponse
-	32, // 82: quorate.v1.Ledger.Subscribe:output_type -> quorate.v1.SubscribeResponse
-	34, // 83: quorate.v1.Ledger.InclusionProof:output_type -> quorate.v1.InclusionProofResponse
-	36, // 84: quorate.v1.Ledger.ConsistencyProof:output_type -> quorate.v1.ConsistencyProofResponse
-	38, // 85: quorate.v1.Ledger.GetCheckpoint:output_type -> quorate.v1.GetCheckpointResponse
-	40, // 86: quorate.v1.Ledger.CreateLedger:output_type -> quorate.v1.CreateLedgerResponse
-	42, // 87: quorate.v1.Ledger.ListLedgers:output_type -> quorate.v1.ListLedgersResponse
-	46, // 88: quorate.v1.Ledger.ListEpochs:output_type -> quorate.v1.ListEpochsResponse
-	57, // 89: quorate.v1.Ledger.Login:output_type -> quorate.v1.LoginResponse
-	49, // 90: quorate.v1.Ledger.Status:output_type -> quorate.v1.StatusResponse
-	59, // 91: quorate.v1.Ledger.SubmitEvidence:output_type -> quorate.v1.SubmitEvidenceResponse
-	74, // [74:92] is the sub-list for method output_type
-	56, // [56:74] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	7,  // 6: quorate.v1.CommitRequest.author_signature:type_name -> quorate.v1.AuthorSignature
+	61, // 7: quorate.v1.CommitResponse.transaction:type_name -> quorate.v1.Transaction
+	62, // 8: quorate.v1.CommitResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	10, // 9: quorate.v1.CommitStreamRequest.commits:type_name -> quorate.v1.StreamedCommit
+	6,  // 10: quorate.v1.StreamedCommit.request:type_name -> quorate.v1.CommitRequest
+	12, // 11: quorate.v1.CommitStreamResponse.limits:type_name -> quorate.v1.CommitStreamLimits
+	62, // 12: quorate.v1.CommitStreamResponse.checkpoints:type_name -> quorate.v1.CheckpointProof
+	13, // 13: quorate.v1.CommitStreamResponse.answers:type_name -> quorate.v1.StreamedAnswer
+	8,  // 14: quorate.v1.StreamedAnswer.response:type_name -> quorate.v1.CommitResponse
+	14, // 15: quorate.v1.StreamedAnswer.refusal:type_name -> quorate.v1.CommitRefusal
+	63, // 16: quorate.v1.CommitRefusal.detail:type_name -> quorate.v1.ErrorDetail
+	15, // 17: quorate.v1.GetRequest.options:type_name -> quorate.v1.ReadOptions
+	62, // 18: quorate.v1.GetResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	64, // 19: quorate.v1.GetResponse.item:type_name -> quorate.v1.Item
+	15, // 20: quorate.v1.GetManyRequest.options:type_name -> quorate.v1.ReadOptions
+	62, // 21: quorate.v1.GetManyResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	20, // 22: quorate.v1.GetManyResponse.answers:type_name -> quorate.v1.KeyAnswer
+	64, // 23: quorate.v1.KeyAnswer.item:type_name -> quorate.v1.Item
+	22, // 24: quorate.v1.ScanRequest.range:type_name -> quorate.v1.KeyRange
+	15, // 25: quorate.v1.ScanRequest.options:type_name -> quorate.v1.ReadOptions
+	62, // 26: quorate.v1.ScanResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	22, // 27: quorate.v1.ScanResponse.covered:type_name -> quorate.v1.KeyRange
+	64, // 28: quorate.v1.ScanResponse.items:type_name -> quorate.v1.Item
+	15, // 29: quorate.v1.HistoryRequest.options:type_name -> quorate.v1.ReadOptions
+	62, // 30: quorate.v1.HistoryResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	61, // 31: quorate.v1.HistoryResponse.superseded_by:type_name -> quorate.v1.Transaction
+	61, // 32: quorate.v1.HistoryResponse.writes:type_name -> quorate.v1.Transaction
+	61, // 33: quorate.v1.HistoryResponse.erasures:type_name -> quorate.v1.Transaction
+	27, // 34: quorate.v1.GetTransactionRequest.request:type_name -> quorate.v1.RequestName
+	15, // 35: quorate.v1.GetTransactionRequest.options:type_name -> quorate.v1.ReadOptions
+	62, // 36: quorate.v1.GetTransactionResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	61, // 37: quorate.v1.GetTransactionResponse.transaction:type_name -> quorate.v1.Transaction
+	31, // 38: quorate.v1.ListTransactionsResponse.entries:type_name -> quorate.v1.LogEntry
+	65, // 39: quorate.v1.LogEntry.contents:type_name -> quorate.v1.Content
+	66, // 40: quorate.v1.LogEntry.decoded:type_name -> quorate.v1.Operation
+	31, // 41: quorate.v1.SubscribeResponse.entries:type_name -> quorate.v1.LogEntry
+	62, // 42: quorate.v1.SubscribeResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	62, // 43: quorate.v1.GetCheckpointResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	44, // 44: quorate.v1.CreateLedgerResponse.ledger:type_name -> quorate.v1.LedgerInfo
+	61, // 45: quorate.v1.CreateLedgerResponse.transaction:type_name -> quorate.v1.Transaction
+	44, // 46: quorate.v1.ListLedgersResponse.ledgers:type_name -> quorate.v1.LedgerInfo
+	45, // 47: quorate.v1.LedgerInfo.freeze:type_name -> quorate.v1.LedgerFreeze
+	48, // 48: quorate.v1.ListEpochsResponse.epochs:type_name -> quorate.v1.EpochProof
+	62, // 49: quorate.v1.EpochProof.checkpoint:type_name -> quorate.v1.CheckpointProof
+	64, // 50: quorate.v1.EpochProof.item:type_name -> quorate.v1.Item
+	55, // 51: quorate.v1.StatusResponse.ledgers:type_name -> quorate.v1.LedgerStatus
+	56, // 52: quorate.v1.StatusResponse.members:type_name -> quorate.v1.Member
+	54, // 53: quorate.v1.StatusResponse.transfers:type_name -> quorate.v1.SnapshotTransfer
+	53, // 54: quorate.v1.StatusResponse.witnesses:type_name -> quorate.v1.WitnessStatus
+	52, // 55: quorate.v1.StatusResponse.refused_peers:type_name -> quorate.v1.RefusedPeer
+	51, // 56: quorate.v1.StatusResponse.erasure:type_name -> quorate.v1.ErasureStatus
+	6,  // 57: quorate.v1.Ledger.Commit:input_type -> quorate.v1.CommitRequest
+	9,  // 58: quorate.v1.Ledger.CommitStream:input_type -> quorate.v1.CommitStreamRequest
+	16, // 59: quorate.v1.Ledger.Get:input_type -> quorate.v1.GetRequest
+	18, // 60: quorate.v1.Ledger.GetMany:input_type -> quorate.v1.GetManyRequest
+	21, // 61: quorate.v1.Ledger.Scan:input_type -> quorate.v1.ScanRequest
+	24, // 62: quorate.v1.Ledger.History:input_type -> quorate.v1.HistoryRequest
+	26, // 63: quorate.v1.Ledger.GetTransaction:input_type -> quorate.v1.GetTransactionRequest
+	29, // 64: quorate.v1.Ledger.ListTransactions:input_type -> quorate.v1.ListTransactionsRequest
+	32, // 65: quorate.v1.Ledger.Subscribe:input_type -> quorate.v1.SubscribeRequest
+	34, // 66: quorate.v1.Ledger.InclusionProof:input_type -> quorate.v1.InclusionProofRequest
+	36, // 67: quorate.v1.Ledger.ConsistencyProof:input_type -> quorate.v1.ConsistencyProofRequest
+	38, // 68: quorate.v1.Ledger.GetCheckpoint:input_type -> quorate.v1.GetCheckpointRequest
+	40, // 69: quorate.v1.Ledger.CreateLedger:input_type -> quorate.v1.CreateLedgerRequest
+	42, // 70: quorate.v1.Ledger.ListLedgers:input_type -> quorate.v1.ListLedgersRequest
+	46, // 71: quorate.v1.Ledger.ListEpochs:input_type -> quorate.v1.ListEpochsRequest
+	57, // 72: quorate.v1.Ledger.Login:input_type -> quorate.v1.LoginRequest
+	49, // 73: quorate.v1.Ledger.Status:input_type -> quorate.v1.StatusRequest
+	59, // 74: quorate.v1.Ledger.SubmitEvidence:input_type -> quorate.v1.SubmitEvidenceRequest
+	8,  // 75: quorate.v1.Ledger.Commit:output_type -> quorate.v1.CommitResponse
+	11, // 76: quorate.v1.Ledger.CommitStream:output_type -> quorate.v1.CommitStreamResponse
+	17, // 77: quorate.v1.Ledger.Get:output_type -> quorate.v1.GetResponse
+	19, // 78: quorate.v1.Ledger.GetMany:output_type -> quorate.v1.GetManyResponse
+	23, // 79: quorate.v1.Ledger.Scan:output_type -> quorate.v1.ScanResponse
+	25, // 80: quorate.v1.Ledger.History:output_type -> quorate.v1.HistoryResponse
+	28, // 81: quorate.v1.Ledger.GetTransaction:output_type -> quorate.v1.GetTransactionResponse
+	30, // 82: quorate.v1.Ledger.ListTransactions:output_type -> quorate.v1.ListTransactionsResponse
+	33, // 83: quorate.v1.Ledger.Subscribe:output_type -> quorate.v1.SubscribeResponse
+	35, // 84: quorate.v1.Ledger.InclusionProof:output_type -> quorate.v1.InclusionProofResponse
+	37, // 85: quorate.v1.Ledger.ConsistencyProof:output_type -> quorate.v1.ConsistencyProofResponse
+	39, // 86: quorate.v1.Ledger.GetCheckpoint:output_type -> quorate.v1.GetCheckpointResponse
+	41, // 87: quorate.v1.Ledger.CreateLedger:output_type -> quorate.v1.CreateLedgerResponse
+	43, // 88: quorate.v1.Ledger.ListLedgers:output_type -> quorate.v1.ListLedgersResponse
+	47, // 89: quorate.v1.Ledger.ListEpochs:output_type -> quorate.v1.ListEpochsResponse
+	58, // 90: quorate.v1.Ledger.Login:output_type -> quorate.v1.LoginResponse
+	50, // 91: quorate.v1.Ledger.Status:output_type -> quorate.v1.StatusResponse
+	60, // 92: quorate.v1.Ledger.SubmitEvidence:output_type -> quorate.v1.SubmitEvidenceResponse
+	75, // [75:93] is the sub-list for method output_type
+	57, // [57:75] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_quorate_v1_ledger_proto_init() }
@@ -5434,20 +5527,20 @@ func file_quorate_v1_ledger_proto_init() {
 		(*Precondition_NotModifiedAfter)(nil),
 		(*Precondition_ActAs)(nil),
 	}
-	file_quorate_v1_ledger_proto_msgTypes[11].OneofWrappers = []any{
+	file_quorate_v1_ledger_proto_msgTypes[12].OneofWrappers = []any{
 		(*StreamedAnswer_Response)(nil),
 		(*StreamedAnswer_Refusal)(nil),
 	}
-	file_quorate_v1_ledger_proto_msgTypes[13].OneofWrappers = []any{
+	file_quorate_v1_ledger_proto_msgTypes[14].OneofWrappers = []any{
 		(*ReadOptions_Linearizable)(nil),
 		(*ReadOptions_MaxStalenessMs)(nil),
 	}
-	file_quorate_v1_ledger_proto_msgTypes[19].OneofWrappers = []any{
+	file_quorate_v1_ledger_proto_msgTypes[20].OneofWrappers = []any{
 		(*ScanRequest_Prefix)(nil),
 		(*ScanRequest_Range)(nil),
 	}
-	file_quorate_v1_ledger_proto_msgTypes[20].OneofWrappers = []any{}
-	file_quorate_v1_ledger_proto_msgTypes[24].OneofWrappers = []any{
+	file_quorate_v1_ledger_proto_msgTypes[21].OneofWrappers = []any{}
+	file_quorate_v1_ledger_proto_msgTypes[25].OneofWrappers = []any{
 		(*GetTransactionRequest_Index)(nil),
 		(*GetTransactionRequest_Request)(nil),
 	}
@@ -5457,7 +5550,7 @@ func file_quorate_v1_ledger_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_quorate_v1_ledger_proto_rawDesc), len(file_quorate_v1_ledger_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   59,
+			NumMessages:   60,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -5,15 +5,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::answer::{AnswerError, SentRequest, TransactionProof};
-use quorate_core::authorship::{Statement, hash_preconditions};
+use quorate_core::authorship::{AuthorKey, Statement, hash_preconditions, request_digest, writes_subject};
+use quorate_core::batch::{self, Nonce};
 use quorate_core::entry::{Salt, request_id};
-use quorate_core::hardening::{request_digest, writes_subject};
+use quorate_core::hash::Hash;
 use quorate_core::name::LedgerName;
 use quorate_core::position::{LogIndex, Micros, TreeSize};
 use quorate_proto::v1;
 use quorate_time::clock;
 use quorate_verifier::{self as verify, RebuiltCommit};
 
+use crate::credentials::unusable;
 use crate::error::{Distrust, Error, Outcome};
 use crate::ledger::Ledger;
 use crate::options::CheckpointOptions;
@@ -44,6 +46,8 @@ impl Ledger {
     /// The client verifies the answer: it rebuilds the leaf from what was sent, and proves that it is in the log under
     /// a checkpoint that satisfies the policy. With [`Wait::Committed`], nothing is proven.
     ///
+    /// A client with a key signs the transaction, so that no node can forge a write in its name.
+    ///
     /// Small commits that are in flight at the same time share a stream, unless
     /// [`ClientBuilder::single_commits`](crate::ClientBuilder::single_commits) is set. They remain separate
     /// transactions, each with its own outcome and receipt. None waits for another, and dropping the future of one does
@@ -56,7 +60,7 @@ impl Ledger {
     /// [`Error::IdempotencyKeyReused`], nothing was written. [`Error::Untrusted`] if the answer failed verification.
     pub async fn commit(&self, transaction: Transaction) -> Result<Committed, Error> {
         let mut transaction = transaction;
-        let idempotency_key = transaction.prepare()?;
+        let (idempotency_key, nonce) = transaction.prepare()?;
         let mut session = self.begin_write(&transaction).await?;
         let timeout = transaction.timeout.unwrap_or(session.state.shared.settings.timeout);
         let window = session.state.shared.settings.idempotency_window;
@@ -68,7 +72,7 @@ impl Ledger {
             idempotency_key,
             act_as: self.act_as(),
         };
-        let request = sent.to_wire(&session, sent.signature(&session)?);
+        let request = sent.signed(&session, &nonce).await?;
         let streamed = session.state.shared.settings.stream_commits && !transaction.erases();
         let answered = match streamed {
             true => session.call(&StreamableCommit(Arc::new(request))).await,
@@ -187,9 +191,32 @@ impl Sent<'_> {
         }
     }
 
-    /// Empty without a signing key.
-    fn signature(&self, session: &Session) -> Result<Bytes, Error> {
-        let Some((author, key)) = &session.identity.author else { return Ok(Bytes::new()) };
+    /// The request, with a signature if the client has a key. The cluster ignores one that it does not need.
+    async fn signed(&self, session: &Session, nonce: &Nonce) -> Result<v1::CommitRequest, Error> {
+        let mut request = self.to_wire(session);
+        if let Some((author, key)) = &session.identity.author {
+            request.signature = self.signature_of_signing_key(session, author, key)?;
+        } else if let Some(batches) = &session.identity.batches {
+            let leaf = batch::leaf(nonce, &session.state.origin, &self.subject());
+            let signature = batches.sign(leaf, nonce).await;
+            request.author_signature = Some(signature.map_err(|error| unusable("client key", error))?);
+        }
+        Ok(request)
+    }
+
+    fn subject(&self) -> Hash {
+        let request =
+            request_digest(&hash_preconditions(&self.transaction.preconditions), &self.idempotency_key);
+        let writes: Vec<_> = self.transaction.writes.iter().map(Write::signed).collect();
+        writes_subject(&request, self.not_after, &writes)
+    }
+
+    fn signature_of_signing_key(
+        &self,
+        session: &Session,
+        author: &str,
+        key: &AuthorKey,
+    ) -> Result<Bytes, Error> {
         let request_id = request_id(author, &self.idempotency_key);
         let statement = Statement {
             origin: session.state.origin.clone(),
@@ -202,23 +229,21 @@ impl Sent<'_> {
         Ok(Bytes::copy_from_slice(&key.sign(&statement)))
     }
 
-    /// Repeats an erasure, a write to a signed ledger or a change of a sealed key, signed with the key of the connection. The
-    /// cluster decides whether that key has the authority. The idempotency key stays the same.
+    /// Repeats a request whose signature the leader has ignored but needs: an erasure or a change of a sealed key in a cluster without
+    /// signed writes or access control, or a write that raced the upgrade step. The idempotency key stays the same.
     async fn repeat_signed(
         &self,
         session: &Session,
         refusal: Error,
     ) -> Result<Answered<v1::CommitResponse>, Error> {
-        let request =
-            request_digest(&hash_preconditions(&self.transaction.preconditions), &self.idempotency_key);
-        let writes: Vec<_> = self.transaction.writes.iter().map(Write::signed).collect();
-        let subject = writes_subject(&request, self.not_after, &writes);
-        let signature =
-            session.identity.sign(&session.state.origin, clock::now(), &subject).map_err(|_| refusal)?;
-        session.call(&Signed { request: self.to_wire(session, Bytes::new()), signature }).await
+        let signature = session
+            .identity
+            .sign(&session.state.origin, clock::now(), &self.subject())
+            .map_err(|_| refusal)?;
+        session.call(&Signed { request: self.to_wire(session), signature }).await
     }
 
-    fn to_wire(&self, session: &Session, signature: Bytes) -> v1::CommitRequest {
+    fn to_wire(&self, session: &Session) -> v1::CommitRequest {
         let transaction = self.transaction;
         let wait = match transaction.wait {
             Wait::Certified => v1::Wait::Certified,
@@ -238,7 +263,7 @@ impl Sent<'_> {
             min_cosigners: session.state.min_cosigners(transaction.min_cosigners),
             witnesses,
             min_witnesses,
-            signature,
+            ..v1::CommitRequest::default()
         }
     }
 

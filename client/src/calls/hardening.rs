@@ -19,8 +19,8 @@ impl Client {
         self.shared.replicas.identity().public_key()
     }
 
-    /// Hardens the cluster, or replaces its administrator keys, recovery key and signed ledgers with those of `wanted`, whose other
-    /// fields are ignored. The keys in `revoke` are revoked in the same transaction. Hardening cannot be undone.
+    /// Hardens the cluster, or replaces its record with `wanted`, whose cluster ID and positions are
+    /// ignored. The keys in `revoke` are revoked in the same transaction. Hardening cannot be undone.
     ///
     /// `reviewed` is the result of [`Client::system_records`] on which the caller based its decision. To harden a cluster, `wanted`
     /// must list [this client's key](Client::public_key).
@@ -60,18 +60,11 @@ impl Client {
             )?;
             Ok((request, writes))
         };
-        match self.send_signed(build).await {
-            Err(Error::Server { endpoint, code, .. }) if code == "Unimplemented" => {
-                let message =
-                    format!("{endpoint} runs a release that cannot be hardened: upgrade every node first");
-                Err(Error::rejected("nodes_too_old", "", message))
-            }
-            response => response.map(drop),
-        }
+        self.send_signed(build).await.map(drop)
     }
 }
 
-/// The leader records the feature in response to the first attempt, so that record cannot count as a concurrent change.
+/// The leader records features by itself, so that record cannot count as a concurrent change.
 fn reviewable(records: &SystemRecords) -> impl Iterator<Item = &RecordWrite> {
     records.writes().filter(|write| write.key != "features" && write.key != ADMIN_SIGNATURE_KEY)
 }

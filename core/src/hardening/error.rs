@@ -29,6 +29,24 @@ pub enum HardeningError {
          hardening show` lists"
     )]
     UnregisteredSigner { key: String },
+    #[error(
+        "this cluster requires every write to be signed, and this write of {author} is not: upgrade the client, and use an API key, \
+         a login, or an Ed25519 or ECDSA P-256 certificate. If the program cannot sign, an administrator can declare its credential \
+         unsigned (`quorate hardening allow-unsigned`)"
+    )]
+    UnsignedWrite { author: String },
+    #[error(
+        "the writes of {author} are not signed, so they cannot confer trust or lift a refusal: use a credential that `quorate \
+         hardening show` does not list as unsigned"
+    )]
+    UnsignedAuthority { author: String },
+    #[error(
+        "the login of {author} cannot write, because it is older than the cluster's signed writes or its rule was removed: log in \
+         again"
+    )]
+    StaleLogin { author: String },
+    #[error("the login has the attestations of {found} nodes, and needs those of {needed}")]
+    TooFewAttestations { found: usize, needed: usize },
     #[error("the administrator's signature does not verify")]
     InvalidSignature,
     #[error("the administrator's signature is for another cluster or ledger")]
@@ -63,7 +81,7 @@ pub enum HardeningError {
     )]
     MembershipChanging { node: u64 },
     #[error(
-        "the history of this cluster is hardened, so its first transaction must keep that and the signed ledgers"
+        "the history of this cluster is hardened, so its first transaction must keep that, signed writes and the signed ledgers"
     )]
     NotContinued,
     #[error(

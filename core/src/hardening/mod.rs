@@ -6,6 +6,9 @@
 //!
 //! A signature is itself a system record, and covers its own revision. It therefore executes at most once, and one that a leader
 //! withholds becomes void with the next administrative change, whatever the leader does with block time.
+//!
+//! With [`HardeningRecord::signed_writes`], every other write is signed by its author too, and a login needs the
+//! [attestations](crate::login::Attestation) of a majority.
 
 mod error;
 mod invitation;
@@ -16,14 +19,16 @@ mod signature;
 mod system_records;
 mod view;
 
+pub use crate::authorship::{request_digest, writes_subject};
 pub use error::HardeningError;
 pub use invitation::InvitationKey;
 pub use public_key::AdminPublicKey;
-pub use record::{AdminKey, HARDENING_KEY, HardeningRecord, MAX_ADMIN_KEYS, MAX_SIGNED_LEDGERS};
+pub use record::{
+    AdminKey, HARDENING_KEY, HardeningRecord, MAX_ADMIN_KEYS, MAX_SIGNED_LEDGERS, MAX_UNSIGNED,
+};
 pub use rules::SystemTransaction;
 pub use signature::{
     ADMIN_SIGNATURE_KEY, AdminMeta, AdminSignature, RecordWrite, SIGNATURE_LIFETIME, records_subject,
-    request_digest, writes_subject,
 };
 pub use system_records::SystemRecords;
 pub use view::{SystemView, is_administrative};

@@ -17,6 +17,8 @@ pub const HARDENING_KEY: &[u8] = b"hardening";
 pub const MAX_ADMIN_KEYS: usize = 1_024;
 /// The maximum number of names and patterns of signed ledgers.
 pub const MAX_SIGNED_LEDGERS: usize = 1_024;
+/// The maximum number of keys and issuers that are declared unsigned.
+pub const MAX_UNSIGNED: usize = 4_096;
 
 /// The complete list of keys that can sign administrative changes.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -40,6 +42,15 @@ pub struct HardeningRecord {
     /// The highest node ID that was taken when a running cluster was hardened. Invitations up to it were not signed, and are void.
     #[prost(uint64, tag = "6")]
     pub last_unsigned_node: u64,
+    /// Whether replicas require every write to be signed by its author, and every login to be attested. It is never cleared.
+    #[prost(bool, tag = "7")]
+    pub signed_writes: bool,
+    /// The IDs of the registered keys that write without a signature, and therefore cannot confer trust.
+    #[prost(bytes = "bytes", repeated, tag = "8")]
+    pub unsigned_keys: Vec<Bytes>,
+    /// The names of the issuers whose logins and certificates do so.
+    #[prost(string, repeated, tag = "9")]
+    pub unsigned_issuers: Vec<String>,
 }
 
 /// A key that can sign administrative changes.
@@ -80,6 +91,18 @@ impl HardeningRecord {
         self.signed_ledgers.iter().any(|pattern| covers_ledger(pattern, ledger))
     }
 
+    /// Whether a registered key is declared unsigned.
+    #[must_use]
+    pub fn is_unsigned_key(&self, key: &Hash) -> bool {
+        self.unsigned_keys.iter().any(|declared| **declared == *key.as_bytes())
+    }
+
+    /// Whether an issuer is declared unsigned.
+    #[must_use]
+    pub fn is_unsigned_issuer(&self, name: &str) -> bool {
+        self.unsigned_issuers.iter().any(|declared| declared == name)
+    }
+
     /// Checks the form of the record, and that it is for this cluster.
     ///
     /// # Errors
@@ -96,6 +119,16 @@ impl HardeningRecord {
             return Err(invalid(format!(
                 "it can list at most {MAX_SIGNED_LEDGERS} signed ledgers: use a pattern such as `trail-*`"
             )));
+        }
+        let declared = self.unsigned_keys.len().saturating_add(self.unsigned_issuers.len());
+        if declared > MAX_UNSIGNED {
+            return Err(invalid(format!("it can declare at most {MAX_UNSIGNED} keys and issuers unsigned")));
+        }
+        if declared > 0 && !self.signed_writes {
+            return Err(invalid("unsigned keys and issuers require signed_writes".to_owned()));
+        }
+        if self.unsigned_keys.iter().any(|key| Hash::try_from(&**key).is_err()) {
+            return Err(invalid("the ID of an unsigned key has 32 bytes".to_owned()));
         }
         AdminPublicKey::parse(&self.recovery_key)?;
         let mut seen = BTreeSet::from([&self.recovery_key]);

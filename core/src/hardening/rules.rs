@@ -16,7 +16,7 @@ use crate::{
     access::{CLUSTER, LEDGER_PREFIX, OPERATOR, Right},
     epochs::COSIGNERS_KEY,
     frozen::FROZEN_PREFIX,
-    login::{LOGIN_PREFIX, LoginRecord},
+    login::{IssuerRecord, LOGIN_PREFIX, LoginRecord, LoginStatement, attestations_needed},
     name::{ClusterId, LedgerName},
     nodes::{INVITATION_PREFIX, NODE_PREFIX, NodeRecord, NodeState, secret_hash},
     position::{LogIndex, Micros, NodeId},
@@ -82,7 +82,12 @@ impl SystemView<'_> {
     fn check_bootstrap(&self, next: Option<&HardeningRecord>) -> Result<(), HardeningError> {
         match (self.hardening, next) {
             (None, _) => Ok(()),
-            (Some(inherited), Some(next)) if inherited.signed_ledgers == next.signed_ledgers => Ok(()),
+            (Some(inherited), Some(next))
+                if inherited.signed_ledgers == next.signed_ledgers
+                    && (next.signed_writes || !inherited.signed_writes) =>
+            {
+                Ok(())
+            }
             (Some(_), _) => Err(HardeningError::NotContinued),
         }
     }
@@ -148,7 +153,7 @@ impl SystemView<'_> {
                 key if key.starts_with(NODE_PREFIX) => {
                     self.completes_removal(write) || self.is_invited(&decode(write)?)
                 }
-                key if key.starts_with(LOGIN_PREFIX) => self.is_permitted_login(&decode(write)?),
+                key if key.starts_with(LOGIN_PREFIX) => self.is_permitted_login(key, &decode(write)?)?,
                 key => key.starts_with(LEDGER_PREFIX),
             };
             if !is_allowed {
@@ -182,11 +187,22 @@ impl SystemView<'_> {
             && *invitation.secret_hash == *secret_hash(&cluster, id, &key).as_bytes()
     }
 
-    /// Replicas cannot verify a token, but they confine a login to the principals that an administrator gave its issuer.
-    fn is_permitted_login(&self, login: &LoginRecord) -> bool {
-        let rules = self.issuers.get(&login.issuer).map_or(&[][..], |issuer| &issuer.rules);
-        login.is_announcement()
-            || login.principals().all(|principal| rules.iter().any(|rule| rule.principal == *principal))
+    /// Replicas cannot verify a token, but they confine a login to the principals that an administrator gave its issuer. With signed
+    /// writes, a majority of the nodes must also have verified it.
+    fn is_permitted_login(&self, key: &[u8], login: &LoginRecord) -> Result<bool, HardeningError> {
+        if login.is_announcement() {
+            return Ok(true);
+        }
+        let has_rules = |issuer: &&IssuerRecord| login.principals().all(|name| issuer.has_rule_for(name));
+        let Some(issuer) = self.issuers.get(&login.issuer).filter(has_rules) else { return Ok(false) };
+        if self.has_signed_writes() {
+            let found = LoginStatement::new(key, login, issuer).attesters(&login.attestations, self.nodes);
+            let needed = attestations_needed(self.nodes);
+            if found < needed {
+                return Err(HardeningError::TooFewAttestations { found, needed });
+            }
+        }
+        Ok(true)
     }
 }
 
@@ -197,6 +213,12 @@ fn check_amendment(
 ) -> Result<(), HardeningError> {
     if next.recovery_key != current.recovery_key && signature.public_key != current.recovery_key {
         return Err(HardeningError::RecoveryKey);
+    }
+    if current.signed_writes && !next.signed_writes {
+        return Err(HardeningError::invalid(
+            HARDENING_KEY,
+            "signed_writes is never cleared: repeat the change with a current release of the client",
+        ));
     }
     if next.hardened_at != current.hardened_at || next.last_unsigned_node != current.last_unsigned_node {
         return Err(HardeningError::invalid(

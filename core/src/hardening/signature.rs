@@ -5,7 +5,6 @@ use prost::{Message, bytes::Bytes};
 use super::{error::HardeningError, public_key::AdminPublicKey};
 use crate::{
     access::credential_id,
-    authorship::WriteDigest,
     epochs::COSIGNERS_KEY,
     hash::{Hash, sha256},
     name::Origin,
@@ -27,7 +26,7 @@ pub struct AdminSignature {
     /// The signer's time, in microseconds since the Unix epoch. Times in the signed records are derived from it.
     #[prost(uint64, tag = "2")]
     pub signed_at: u64,
-    /// The digest of the change, 32 bytes, such as [`records_subject`] or [`writes_subject`].
+    /// The digest of the change, 32 bytes, such as [`records_subject`] or [`writes_subject`](crate::authorship::writes_subject).
     #[prost(bytes = "bytes", tag = "3")]
     pub subject: Bytes,
     /// The DER of a `SubjectPublicKeyInfo`.
@@ -123,35 +122,13 @@ pub fn records_subject(sequence: u64, writes: &[RecordWrite]) -> Hash {
     sha256(&[b"records\n", &sequence.to_be_bytes(), &bytes])
 }
 
-/// The digest of the parts of a request that its transaction does not show.
-///
-/// ```text
-/// H("request\n" ‖ digest of the preconditions 32 ‖ idempotency key)
-/// ```
-#[must_use]
-pub fn request_digest(preconditions: &Hash, idempotency_key: &[u8]) -> Hash {
-    sha256(&[b"request\n", preconditions.as_bytes(), idempotency_key])
-}
-
-/// The digest of a transaction in any other ledger, such as an erasure. It executes at most once: until `not_after` its idempotency
-/// key is known, and afterwards it is too late.
-///
-/// ```text
-/// H("writes\n" ‖ request digest 32 ‖ not_after u64 ‖ write digests)
-/// ```
-#[must_use]
-pub fn writes_subject(request: &Hash, not_after: Micros, writes: &[WriteDigest]) -> Hash {
-    let writes: Vec<u8> = writes.iter().flat_map(|write| *write.hash().as_bytes()).collect();
-    sha256(&[b"writes\n", request.as_bytes(), &not_after.to_be_bytes(), &writes])
-}
-
 /// The fields of a transaction's metadata that hold an administrator's signature. Earlier releases skip them.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct AdminMeta {
-    /// The signature of the [`writes_subject`].
+    /// The signature of the [`writes_subject`](crate::authorship::writes_subject).
     #[prost(message, optional, tag = "4")]
     pub signature: Option<AdminSignature>,
-    /// The [`request_digest`], 32 bytes.
+    /// The [`request_digest`](crate::authorship::request_digest), 32 bytes.
     #[prost(bytes = "bytes", tag = "5")]
     pub request: Bytes,
 }

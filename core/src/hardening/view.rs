@@ -51,6 +51,12 @@ impl<'a> SystemView<'a> {
         self.principals.get(principal).map_or(&[], |record| &record.grants)
     }
 
+    /// Whether every write must be signed by its author.
+    #[must_use]
+    pub fn has_signed_writes(&self) -> bool {
+        self.hardening.is_some_and(|hardening| hardening.signed_writes)
+    }
+
     /// The highest node ID that a node or an invitation has taken.
     #[must_use]
     pub fn highest_node_id(&self) -> u64 {

@@ -17,6 +17,7 @@
 //! Secrets are wiped from memory when dropped and are never printed. They come from the caller, because there
 //! is no randomness here. Keys that sign blocks are in [`crate::block`].
 
+pub(crate) mod client;
 pub(crate) mod ed25519;
 mod other;
 mod secret;
@@ -24,6 +25,7 @@ mod secret;
 mod tests;
 mod verifier;
 
+pub use client::can_sign;
 pub use other::OtherKey;
 pub use secret::{CosignerKey, LogKey};
 pub use verifier::{KeyError, KeyId, SignatureType, VerifierKey};

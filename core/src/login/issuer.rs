@@ -105,6 +105,12 @@ impl IssuerRecord {
         !self.certificates.is_empty()
     }
 
+    /// Whether one of its rules names this principal.
+    #[must_use]
+    pub fn has_rule_for(&self, principal: &str) -> bool {
+        self.rules.iter().any(|rule| rule.principal == principal)
+    }
+
     /// Whether people log in through it with the device flow.
     #[must_use]
     pub const fn is_for_people(&self) -> bool {

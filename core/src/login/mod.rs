@@ -5,6 +5,7 @@
 //! the key, or the key was announced in `_system` under the [`TokenId`], of which the first announcement counts. The token buys a
 //! credential for that key and for no other.
 
+mod attestation;
 mod issuer;
 mod key_set;
 mod providers;
@@ -14,6 +15,7 @@ mod rule;
 mod tests;
 mod token;
 
+pub use attestation::{LoginStatement, attestations_needed};
 #[expect(deprecated, reason = "released applications use it")]
 pub use issuer::check_url;
 pub use issuer::{
@@ -21,6 +23,6 @@ pub use issuer::{
 };
 pub use key_set::{KeySetError, validate_key_set};
 pub use providers::{PROVIDERS_KEY, Provider, ProvidersRecord};
-pub use record::{LoginError, LoginMeta, LoginRecord, MAX_LOGIN, MAX_TOKEN_LIFE};
+pub use record::{Attestation, LoginError, LoginMeta, LoginRecord, MAX_LOGIN, MAX_TOKEN_LIFE};
 pub use rule::{CERTIFICATE_NAMES, ClaimPattern, LoginRule};
 pub use token::{LOGIN_PREFIX, Token, TokenError, TokenId, audience_for};

@@ -38,9 +38,27 @@ pub struct LoginRecord {
     /// The principals of a person's other groups.
     #[prost(string, repeated, tag = "6")]
     pub other_principals: Vec<String>,
+    /// In a cluster with signed writes, the nodes that have verified the token or the certificate.
+    #[prost(message, repeated, tag = "7")]
+    pub attestations: Vec<Attestation>,
+    /// Whether the issuer is a CA. Such a login only lets replicas verify signatures: a node still checks the certificate of each
+    /// connection.
+    #[prost(bool, tag = "8")]
+    pub by_certificate: bool,
 }
 
-/// The fields of a transaction's meta that describe the login of its author. Like the author, they are the leader's claim.
+/// A node's signature of a [`LoginStatement`](super::LoginStatement). Unverified.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Attestation {
+    /// The node.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// Ed25519, by its block key.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub signature: Bytes,
+}
+
+/// The fields of a transaction's meta that describe the login of its author. Replicas check them in a cluster with signed writes.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct LoginMeta {
     /// The ID of the login's key, 32 bytes. Empty if the author did not log in with a token.
@@ -80,6 +98,13 @@ impl LoginRecord {
             && self.expires_at == 0
             && self.issuer.is_empty()
             && self.other_principals.is_empty()
+            && !self.needs_signed_writes()
+    }
+
+    /// Whether it has a field that only a cluster with signed writes accepts.
+    #[must_use]
+    pub const fn needs_signed_writes(&self) -> bool {
+        self.by_certificate || !self.attestations.is_empty()
     }
 
     /// All principals of the login, in the order of the issuer's rules.

@@ -182,6 +182,13 @@ pub fn audience_for(audience: &str, key: &Hash) -> String {
 }
 
 impl TokenId {
+    /// The ID under which the login of a certificate (DER) that ends at this time is recorded.
+    #[must_use]
+    pub fn of_certificate(certificate: &[u8], expires_at: Micros) -> Self {
+        // The signed part of a token has no line break, so no token has this hash.
+        Self { expires_s: 0, hash: sha256(&[b"certificate\n", certificate]) }.expiring_at(expires_at)
+    }
+
     /// When the token expires.
     #[must_use]
     pub fn expires_at(&self) -> Micros {

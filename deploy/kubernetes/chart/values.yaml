@@ -17,9 +17,9 @@ cluster:
   version: ""
   imagePullSecrets: []
   members: 3
-  # Recommended, and permanent: members require a signature on every administrative change (docs/operations/operator.md).
-  # It needs the operator. For a StatefulSet, use `quorate init --hardened`.
-  # hardened: true
+  # New clusters are hardened and require signed writes. This takes the permanent upgrade step for a cluster of release 0.3.0 or
+  # earlier (docs/operations/operator.md). It needs the operator. For a StatefulSet, run `quorate hardening enable`.
+  # signedWrites: true
   storage:
     size: 10Gi
     # storageClassName: fast

@@ -7,7 +7,6 @@ spec:
   origin: ledger.example/prod
   image: registry.example/quorate
   version: 0.3.0
-  hardened: true
   storage:
     size: 10Gi
   resources:

@@ -28,8 +28,6 @@ pub enum Mismatch {
     Nodes(String),
     #[error("it was created with access control {}", if *.open { "disabled" } else { "enabled" })]
     Access { open: bool },
-    #[error("it was {}created hardened", if *.hardened { "" } else { "not " })]
-    Hardening { hardened: bool },
     #[error("{} has another {setting}", config.display())]
     Setting { config: PathBuf, setting: &'static str },
     #[error("{} belongs to another cluster", .0.display())]
@@ -52,7 +50,7 @@ pub enum Mismatch {
 ///
 /// # Errors
 /// [`Mismatch`].
-pub fn cluster(plan: &Plan, out: &Path, is_hardened: bool) -> Result<Option<Cluster>, Mismatch> {
+pub fn cluster(plan: &Plan, out: &Path) -> Result<Option<Cluster>, Mismatch> {
     let Some(first) = plan.nodes.first().filter(|_| holds_cluster(out)) else { return Ok(None) };
     let directory = |node: &NodePlan| out.join(format!("node-{}", node.id));
     let cluster = Cluster::load(&directory(first).join(CLUSTER_FILE))?;
@@ -71,9 +69,6 @@ pub fn cluster(plan: &Plan, out: &Path, is_hardened: bool) -> Result<Option<Clus
     }
     if cluster.first_client.is_none() != plan.open {
         return Err(Mismatch::Access { open: !plan.open });
-    }
-    if cluster.hardening.is_some() != is_hardened {
-        return Err(Mismatch::Hardening { hardened: !is_hardened });
     }
     for node in &plan.nodes {
         check_node(&cluster, node, &plan.data_dir, &directory(node))?;

@@ -19,6 +19,9 @@ pub struct HardeningFile {
     pub operator_key: String,
     /// The public key of the certificate in the directory `recovery`.
     pub recovery_key: String,
+    /// Whether the cluster starts with signed writes. Files of release 0.3.0 lack it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub signed_writes: bool,
 }
 
 /// The same section, validated.
@@ -26,6 +29,7 @@ pub struct HardeningFile {
 pub struct InitialKeys {
     pub operator_key: Bytes,
     pub recovery_key: Bytes,
+    pub signed_writes: bool,
 }
 
 impl InitialKeys {
@@ -37,13 +41,14 @@ impl InitialKeys {
                 "hardening.recovery_key must differ from hardening.operator_key",
             ));
         }
-        Ok(Self { operator_key, recovery_key })
+        Ok(Self { operator_key, recovery_key, signed_writes: file.signed_writes })
     }
 
     pub(crate) fn to_file(&self) -> HardeningFile {
         HardeningFile {
             operator_key: hex::encode(&self.operator_key),
             recovery_key: hex::encode(&self.recovery_key),
+            signed_writes: self.signed_writes,
         }
     }
 
@@ -55,6 +60,7 @@ impl InitialKeys {
             keys: vec![AdminKey::operator(self.operator_key.clone())],
             recovery_key: self.recovery_key.clone(),
             signed_ledgers,
+            signed_writes: self.signed_writes,
             ..HardeningRecord::default()
         }
     }

@@ -4,7 +4,7 @@
 //! ```text
 //! OUT/authority/      the authority's certificate and key: keep the key off the nodes
 //! OUT/operator/       an operator's certificate and key: who has them may change the members of the cluster
-//! OUT/recovery/       only if hardened: the recovery key and its certificate, to be kept offline
+//! OUT/recovery/       the recovery key and its certificate, to be kept offline
 //! OUT/client/         what clients need: authority.crt, default.policy, _system.policy, and the first client's certificate and key
 //! OUT/node-N/         everything node N needs: copy it there, then `quorate server --config node-N/quorate.toml`
 //! ```
@@ -34,6 +34,9 @@ pub const CLUSTER_FILE: &str = "cluster.toml";
 
 /// Name of the configuration in a node's folder.
 pub const CONFIG_FILE: &str = "quorate.toml";
+
+/// The name of every cluster that `quorate dev` creates.
+pub const DEVELOPMENT_NAME: &str = "localhost/dev";
 
 /// What a cluster should be like.
 #[derive(Debug, Clone)]
@@ -84,25 +87,25 @@ pub enum ProvisionError {
     Random(String),
 }
 
-/// Creates all files of a cluster below `out`.
+/// Creates all files of a cluster below `out`. The cluster is hardened, and its administrator keys are the operator certificate's
+/// and a recovery key.
 pub fn provision(plan: &Plan, out: &Path, now: Micros) -> Result<Cluster, ProvisionError> {
-    make(plan, out, now, None, false)
-}
-
-/// The same for a hardened cluster, whose administrator keys are the operator certificate's and a recovery key.
-pub fn provision_hardened(plan: &Plan, out: &Path, now: Micros) -> Result<Cluster, ProvisionError> {
     make(plan, out, now, None, true)
 }
 
-/// The same for a cluster that continues another; the caller fills the data directories.
+/// The same for a development cluster on the loopback address, which is not hardened.
+pub fn provision_unhardened(plan: &Plan, out: &Path, now: Micros) -> Result<Cluster, ProvisionError> {
+    make(plan, out, now, None, false)
+}
+
+/// Like [`provision`], for a cluster that continues another; the caller fills the data directories.
 pub fn provision_continuing(
     plan: &Plan,
     out: &Path,
     now: Micros,
     continues: ContinuedFile,
-    is_hardened: bool,
 ) -> Result<Cluster, ProvisionError> {
-    make(plan, out, now, Some(continues), is_hardened)
+    make(plan, out, now, Some(continues), true)
 }
 
 pub(crate) fn holds_cluster(out: &Path) -> bool {
@@ -136,9 +139,11 @@ fn make(
     let operator_key = hex::encode(operator.public_key()?);
     let recovery = is_hardened.then(Authority::self_signed_client).transpose()?;
     let file = ClusterFile {
-        hardening: recovery
-            .as_ref()
-            .map(|recovery| HardeningFile { operator_key, recovery_key: hex::encode(&recovery.public_key) }),
+        hardening: recovery.as_ref().map(|recovery| HardeningFile {
+            operator_key,
+            recovery_key: hex::encode(&recovery.public_key),
+            signed_writes: true,
+        }),
         access: client.as_ref().map(|client| AccessFile { client_key: hex::encode(&client.public_key) }),
         name: plan.name.clone(),
         id: id.to_string(),
@@ -430,14 +435,15 @@ mod tests {
     fn only_a_hardened_cluster_has_administrator_keys_in_its_file() {
         let dir = tempfile::tempdir().unwrap();
         let plain = dir.path().join("plain");
-        provision(&plan(), &plain, Micros::new(1)).unwrap();
+        provision_unhardened(&plan(), &plain, Micros::new(1)).unwrap();
         assert!(!plain.join(RECOVERY).exists());
         assert!(!std::fs::read_to_string(plain.join("node-1/cluster.toml")).unwrap().contains("hardening"));
 
         let out = dir.path().join("hardened");
-        provision_hardened(&plan(), &out, Micros::new(1)).unwrap();
+        provision(&plan(), &out, Micros::new(1)).unwrap();
         let mut file = Cluster::load(&out.join("node-2/cluster.toml")).unwrap().founders_file();
         let keys = file.hardening.clone().unwrap();
+        assert!(keys.signed_writes);
         for (name, listed) in [(OPERATOR, &keys.operator_key), (RECOVERY, &keys.recovery_key)] {
             files::check_private_dir(&out.join(name)).unwrap();
             let key = std::fs::read_to_string(out.join(format!("{name}/{name}.key"))).unwrap();

@@ -15,7 +15,7 @@ use quorate_core::policy::Policy;
 use quorate_node::{
     clock::Clock,
     config::cluster::SettingsFile,
-    setup::provision::{Plan, provision},
+    setup::provision::{Plan, provision_unhardened},
 };
 use quorate_simulation::Invariants;
 use tokio::sync::{mpsc, oneshot};
@@ -48,12 +48,12 @@ pub(crate) struct World {
     tasks: mpsc::UnboundedSender<LocalBoxFuture<'static, ()>>,
 }
 
-/// Does what `init --hardened` does, but with Ed25519 keys: ECDSA keys and signatures use randomness that is not simulated.
+/// Does what `init` does to harden a cluster, but with Ed25519 keys: ECDSA keys and signatures use randomness that is not simulated.
 fn harden(nodes: u64, folder: &Path) -> Result<ApiKey> {
     let operator = ApiKey::generate()?;
     let digits = |key: &ApiKey| key.public_key().map(|key| format!("{:x}", quorate_client::Bytes::from(key)));
     let section = format!(
-        "\n[hardening]\noperator_key = \"{}\"\nrecovery_key = \"{}\"\n",
+        "\n[hardening]\noperator_key = \"{}\"\nrecovery_key = \"{}\"\nsigned_writes = true\n",
         digits(&operator)?,
         digits(&ApiKey::generate()?)?
     );
@@ -75,7 +75,7 @@ impl World {
             settings: SettingsFile::default(),
             open: true,
         };
-        provision(&plan, folder, Clock::system().now())?;
+        provision_unhardened(&plan, folder, Clock::system().now())?;
         let operator = hardened.then(|| harden(nodes, folder)).transpose()?;
         let mut sim = turmoil::Builder::new()
             .rng_seed(kernel::random(0..u64::MAX))

@@ -8,7 +8,7 @@ use quorate_core::{
 };
 use quorate_ledger::{
     access::{Access, AccessDocuments},
-    block::Write,
+    block::{Request, Write},
     marks::admit,
 };
 
@@ -73,7 +73,9 @@ fn each_role_is_admitted_as_far_as_its_rights_go() {
         let access = access(closed, grants);
         for (write, needed) in writes() {
             let what = format!("{:?} {write:?}", access.grants(author));
-            match admit(&access, author, &ledger, &[put(b"first", b""), write], [7; 16]) {
+            let writes = vec![put(b"first", b""), write];
+            let request = Request { author: author.to_owned(), writes, ..Request::default() };
+            match admit(&access, &request, &ledger, false, [7; 16]) {
                 Ok(salt) => {
                     assert!(needed <= held, "{what}");
                     assert_eq!(Authority::of_unmarked(&salt), held.min(Authority::Approve), "{what}");

@@ -329,8 +329,10 @@ impl From<HardeningError> for Problem {
         let reason = match error {
             HardeningError::SignatureRequired { .. }
             | HardeningError::SignedLedger { .. }
+            | HardeningError::UnsignedWrite { .. }
             | HardeningError::UnsignedReplacement { .. }
             | HardeningError::UnregisteredSigner { .. } => Reason::AdminSignatureRequired,
+            HardeningError::StaleLogin { .. } => Reason::Unauthenticated,
             HardeningError::OtherChange => Reason::AdminSignatureStale,
             HardeningError::InvalidSignature | HardeningError::OtherOrigin | HardeningError::Expired => {
                 Reason::SignatureInvalid

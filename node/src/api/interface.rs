@@ -13,6 +13,7 @@ use std::{
 };
 
 use quorate_core::{
+    block::BlockKey,
     name::LedgerName,
     position::{LogIndex, TreeSize},
 };
@@ -40,6 +41,7 @@ use crate::{
     host,
     membership::MembershipService,
     oidc::IssuerKeys,
+    peer::Peers,
     sequencer::SubmitError,
     signer::Requirement,
     store::{
@@ -73,6 +75,8 @@ pub struct ApiParts {
     pub evidence: EvidenceFiles,
     /// Acts on submitted evidence; `None` where there are no peers.
     pub convictions: Option<Convictions>,
+    /// Attests logins; `None` where there are no peers.
+    pub attester: Option<Attester>,
     /// Background activity, for the status and the metrics.
     pub activity: Activity,
     /// How much clients write; reads of the log are slower while they do.
@@ -80,6 +84,13 @@ pub struct ApiParts {
     pub quotas: SharedQuotas,
     /// Whether metrics leave out the names of ledgers that are not public.
     pub hides_private_ledgers: bool,
+}
+
+/// What a node needs to attest logins, and to have its peers attest them.
+pub struct Attester {
+    /// This node's block key.
+    pub key: BlockKey,
+    pub peers: Peers,
 }
 
 /// The interface of a node. Cheap to clone.
@@ -114,6 +125,8 @@ pub(super) struct Inner {
     pub(super) backup_reports: Announcements,
     /// The public keys of identity providers.
     pub(super) issuer_keys: IssuerKeys,
+    /// Held while the login of a certificate is recorded, so that concurrent writes record only one.
+    pub(super) certificate_logins: tokio::sync::Mutex<()>,
 }
 
 /// When a call must be answered.
@@ -165,6 +178,7 @@ impl Api {
             is_caught_up: AtomicBool::new(false),
             unnamed: UnnamedCallers::default(),
             expiry: ExpiryWatch::default(),
+            certificate_logins: tokio::sync::Mutex::default(),
             announcements: Announcements::default(),
             backup_reports: Announcements::default(),
         }))

@@ -48,7 +48,7 @@ mod writes;
 
 pub use auth::needs::is_for_everybody;
 pub use backend::{Backend, NodeBackend};
-pub use interface::{Api, ApiParts};
+pub use interface::{Api, ApiParts, Attester};
 pub use monitoring::metrics::recorder;
 use quorate_runtime::metric_table;
 pub use quorate_runtime::metric_table::metric_list;

@@ -41,6 +41,7 @@ use quorate_ledger::{
     registry::{NODE_PREFIX, NodeRecord, Registry},
 };
 use quorate_proto::peer::v1 as pb;
+use tokio::sync::Notify;
 use tower::BoxError;
 
 use super::{
@@ -87,6 +88,7 @@ pub struct Chain {
     keys: Mutex<Keys>,
     decoded: Arc<DecodedBlocks>,
     authority: Option<EntryAuthority>,
+    suspected_fork: Notify,
 }
 
 /// An accepted block: its position, and what its proposer signed. It is in the log, unless Raft did not
@@ -146,6 +148,7 @@ impl Chain {
             keys: Mutex::default(),
             decoded: Arc::default(),
             authority: None,
+            suspected_fork: Notify::new(),
         }
     }
 
@@ -208,7 +211,7 @@ impl Chain {
     fn at_or_before(&self, index: u64, applied: &Applied) -> Result<Option<Link>, StoreFault> {
         let damaged = |fault: &dyn std::fmt::Display| StoreFault::damaged("log", fault);
         let mut at = index;
-        while applied.index.is_none_or(|applied| at > applied) {
+        while applied.index().is_none_or(|applied| at > applied) {
             let entries = self.log.read(at, at.saturating_add(1), 0).map_err(|fault| damaged(&fault))?;
             let Some(entry) = entries.into_iter().next() else {
                 return Err(damaged(&format!("no entry {at}")));
@@ -228,6 +231,11 @@ impl Chain {
             }
         }
         Ok(applied.last_block)
+    }
+
+    /// Completes when a peer has claimed a different committed block since this last completed.
+    pub(crate) async fn suspected_fork(&self) {
+        self.suspected_fork.notified().await;
     }
 
     /// The newest blocks accepted here, without their bodies.
@@ -399,13 +407,19 @@ impl BlockGuard for Chain {
     fn last_block(&self, id: LogId) -> Option<Hash> {
         let is_held = || self.log.id_at(id.index) == Some(id);
         let mut applied = Applied::read(&self.state);
-        if applied.index > Some(id.index) {
-            // The applied block may be a later one, so only the log can tell.
-            applied = Applied { index: None, last_block: None };
+        // After a snapshot, only the state has the block.
+        let in_state = applied.last_block.filter(|_| applied.id == Some(id));
+        if applied.index() >= Some(id.index) {
+            // The applied block may be a later one. Reading the log also remembers the signature, which a comparison needs.
+            applied = Applied { id: None, last_block: None };
         }
-        let link = is_held().then(|| self.at_or_before(id.index, &applied))?.ok()??;
+        let in_log = is_held().then(|| self.at_or_before(id.index, &applied).ok()?).flatten();
         // A new leader may have replaced the entries while they were read.
-        is_held().then_some(link.hash)
+        in_log.filter(|_| is_held()).or(in_state).map(|link| link.hash)
+    }
+
+    fn suspect_fork(&self) {
+        self.suspected_fork.notify_one();
     }
 
     fn check(&self, prev: Option<LogId>, entries: &[LogEntry]) -> Result<Guarded, BoxError> {
@@ -426,7 +440,7 @@ impl Chain {
     ) -> Result<Guarded, BoxError> {
         let applied = Applied::read(&self.state);
         let passed = || lock(&self.passed);
-        let mut previous = match prev.filter(|prev| applied.index < Some(prev.index)) {
+        let mut previous = match prev.filter(|prev| applied.index() < Some(prev.index)) {
             None => applied.last_block,
             Some(prev) if self.log.id_at(prev.index) == Some(prev) => {
                 self.at_or_before(prev.index, &applied)?
@@ -452,7 +466,7 @@ impl Chain {
             };
             // Consensus compares what is already applied here: a different term there is a fault. A different
             // block of the same term no longer changes anything, but it is evidence.
-            if applied.index.is_some_and(|index| entry.id.index <= index) {
+            if applied.index().is_some_and(|index| entry.id.index <= index) {
                 if let Some(known) = self.recall(entry.id) {
                     let block = CarriedBlock::parse(self.cluster, payload.clone());
                     let block = block.map_err(|error| refused(error.into()))?;
@@ -472,7 +486,7 @@ impl Chain {
 
 /// The applied position and the last block as of it, read together.
 struct Applied {
-    index: Option<u64>,
+    id: Option<LogId>,
     last_block: Option<Link>,
 }
 
@@ -480,7 +494,11 @@ impl Applied {
     fn read(state: &StateStore) -> Self {
         let view = state.view();
         let last_block = view.cluster().last_block.map(|(height, hash)| Link { height, hash });
-        Self { index: view.applied().last.map(|id| id.index), last_block }
+        Self { id: view.applied().last, last_block }
+    }
+
+    fn index(&self) -> Option<u64> {
+        self.id.map(|id| id.index)
     }
 }
 

@@ -121,7 +121,9 @@ fn ledger_record(cluster: &Cluster, name: &LedgerName, log_vkey: String) -> Reco
 fn last_records(cluster: &Cluster, view: &ReadView) -> Vec<Record> {
     let mut records = Vec::new();
     if cluster.hardening.is_some() || view.cluster().continues.is_some() {
-        records.push(feature(features::HARDENING.max(view.cluster().features)));
+        let has_signed_writes = cluster.hardening.as_ref().is_some_and(|keys| keys.signed_writes);
+        let needed = if has_signed_writes { features::SIGNED_WRITES } else { features::HARDENING };
+        records.push(feature(needed.max(view.cluster().features)));
     }
     if let Some(keys) = &cluster.hardening {
         let signed_ledgers =

@@ -30,6 +30,9 @@ pub trait BlockGuard: Send + Sync + 'static {
 
     /// The hash of the last block up to an entry of the log, or `None` if that cannot be determined.
     fn last_block(&self, id: LogId) -> Option<Hash>;
+
+    /// A peer claims to have committed a block that differs from this node's. The claim is not verified.
+    fn suspect_fork(&self);
 }
 
 /// What the [`BlockGuard`] says of entries that it does not refuse.

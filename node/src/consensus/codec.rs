@@ -157,6 +157,7 @@ pub(crate) fn vote_request(
         last_log_id: request.last_log_id.as_ref().map(|id| from_raft_id(id).into()),
         pre_vote,
         leadership_transfer: request.leadership_transfer_from.is_some(),
+        committed_block: None,
     }
 }
 
@@ -188,6 +189,7 @@ pub(crate) fn vote_response(
         vote: Some(from_raft_vote(&response.vote).into()),
         granted: response.vote_granted,
         last_log_id: response.last_log_id.as_ref().map(|id| from_raft_id(id).into()),
+        committed_block: None,
     }
 }
 

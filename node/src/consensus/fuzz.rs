@@ -45,7 +45,7 @@ pub fn decoders() -> [Decoder; 2] {
             .encode_to_vec(),
         pb::AppendResponse { result: Some(accepted), ..Default::default() }.encode_to_vec(),
         pb::VoteRequest { vote: asks, last_log_id: last, ..Default::default() }.encode_to_vec(),
-        pb::VoteResponse { envelope: None, vote, granted: true, last_log_id: last }.encode_to_vec(),
+        pb::VoteResponse { vote, granted: true, last_log_id: last, ..Default::default() }.encode_to_vec(),
         pb::TransferLeaderRequest { envelope: None, from_leader: vote, to_node_id: 2, last_log_id: last }
             .encode_to_vec(),
         pb::TransferLeaderResponse { envelope: None, result: Some(changed) }.encode_to_vec(),
@@ -125,14 +125,14 @@ fn vote(input: &[u8]) -> Option<()> {
         sent.pre_vote,
     );
     assert!(sent.vote.is_some_and(|vote| !vote.committed && vote.node_id == SENDER));
-    assert_eq!(again, pb::VoteRequest { envelope: again.envelope.clone(), ..sent });
+    assert_eq!(again, pb::VoteRequest { envelope: again.envelope.clone(), committed_block: None, ..sent });
     Some(())
 }
 
 fn vote_answer(input: &[u8]) -> Option<()> {
     let sent = pb::VoteResponse::decode(input).ok()?;
     let again = codec::vote_response(pb::Envelope::default(), &codec::vote_result(sent.clone()).ok()?);
-    assert_eq!(again, pb::VoteResponse { envelope: again.envelope.clone(), ..sent });
+    assert_eq!(again, pb::VoteResponse { envelope: again.envelope.clone(), committed_block: None, ..sent });
     Some(())
 }
 

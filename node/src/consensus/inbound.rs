@@ -29,11 +29,12 @@ use super::{
     condition::Condition,
     contact::LeaderStream,
     envelope::Envelopes,
+    fork_election::ForkElection,
     fork_repair,
     lease::Lease,
     membership::NodeId,
     openraft_state_machine::Raft,
-    openraft_types::{TypeConfig, from_raft_vote},
+    openraft_types::{TypeConfig, from_raft_vote, to_raft_id},
     peer_transport::{RaftAnswer, RaftHandler},
     read_index::{ReadError, ReadRounds},
     read_quorum,
@@ -54,6 +55,7 @@ pub(crate) struct Inbound {
     pub(crate) raft: Raft,
     pub(crate) log: LogStore,
     pub(crate) guard: Arc<dyn BlockGuard>,
+    pub(crate) forks: ForkElection,
     pub(crate) envelopes: Envelopes,
     pub(crate) leader_reads: ReadRounds,
     pub(crate) snapshots: SnapshotReceiver,
@@ -311,14 +313,19 @@ impl RaftHandler for Inbound {
             self.envelopes.check(request.envelope.as_ref(), peer)?;
             self.condition.deposed.check_request(peer)?;
             let leader = self.log.bounds().vote.map_or(0, |own| own.node_id);
-            let vote = codec::checked_vote(&request, peer, leader)?;
+            let mut vote = codec::checked_vote(&request, peer, leader)?;
+            // Raft compares the logs, so the candidate is credited with the entries that do not count.
+            let disregarded = self.forks.disregarded_end(request.committed_block.as_ref());
+            vote.last_log_id = vote.last_log_id.max(disregarded.map(to_raft_id));
             let answer =
                 if request.pre_vote { self.raft.pre_vote(vote).await } else { self.raft.vote(vote).await };
             let mut answer = answer.map_err(|_| Refusal::Stopped)?;
             if request.pre_vote && self.lease.is_restored(from_raft_vote(&answer.vote).term) {
                 answer.vote_granted = false;
             }
-            Ok(codec::vote_response(self.envelopes.to(peer), &answer))
+            // Read after the vote, which ends the commits of the previous leader.
+            let committed_block = self.forks.committed_block();
+            Ok(pb::VoteResponse { committed_block, ..codec::vote_response(self.envelopes.to(peer), &answer) })
         };
         answer.boxed()
     }

@@ -19,6 +19,7 @@
 //! | `openraft_types`, `codec` | openraft's types and messages, to and from ours |
 //! | `inbound`, `refusal` | calls of other nodes: the checks, and why one is refused |
 //! | `commit_reports`, `fork_repair` | how a follower survives a false commit position, and an uncommitted forked block |
+//! | `fork_election` | why a node with a forked block is not elected over one that has committed the other |
 //! | `outbound`, `append_stream` | calls to other nodes; the one that carries the log |
 //! | `commit_notice` | why a follower may learn a little later what is committed |
 //! | `envelope` | who says what to whom, in every message |
@@ -55,6 +56,7 @@ mod deposition;
 mod envelope;
 mod failover;
 mod failure;
+mod fork_election;
 mod fork_repair;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;

@@ -85,9 +85,20 @@ impl RaftClient {
         pre_vote: bool,
     ) -> Rpc<VoteResponse<TypeConfig>> {
         let Self { outbound, node, .. } = self;
-        let message = codec::vote_request(outbound.envelopes.to(*node), request, pre_vote);
+        let mut message = codec::vote_request(outbound.envelopes.to(*node), request, pre_vote);
+        message.committed_block = outbound.forks.committed_block();
         let answer = outbound.transport.vote(*node, message);
         let answer = outbound.ask(*node, outbound.timeouts.vote, answer, |a| a.envelope.as_ref()).await?;
+        // A refusal still reaches Raft, which may have to learn a later term from it.
+        if let Some(fork) = outbound.forks.find_fork(answer.committed_block.as_ref())
+            && answer.granted
+        {
+            return Err(PeerError::failed(
+                *node,
+                format!("it has committed a different block up to entry {fork}"),
+            )
+            .into());
+        }
         let response = codec::vote_result(answer).map_err(|error| PeerError::failed(*node, error))?;
         let is_granted = response.vote_granted && (pre_vote || response.vote == request.vote);
         outbound.deposed.check_response(*node, !is_granted)?;

@@ -1,4 +1,4 @@
-//! Equivocation: after a disagreement or a fault, this node compares its blocks with those of the others.
+//! Equivocation: after a disagreement, a suspected fork or a fault, this node compares its blocks with those of the others.
 //!
 //! A leader that sends followers different blocks signs the proof against itself. A follower that got the
 //! wrong block computes a different root than the majority and stops; by then its own word proves nothing.
@@ -16,9 +16,14 @@ use crate::{blocks::Chain, evidence::EvidenceFiles, peer::Peers};
 const DELAY: Duration = Duration::from_secs(1);
 
 /// Searches whenever two nodes sign different roots. If the leader cosigns each follower's root, no follower ever stops.
+/// Also searches when an election reveals different blocks, because that election may have no winner.
 pub(super) async fn search_on_disagreement(chain: Arc<Chain>, peers: Peers, evidence: EvidenceFiles) {
     loop {
-        evidence.disagreement().await;
+        tokio::select! {
+            biased;
+            () = evidence.disagreement() => {}
+            () = chain.suspected_fork() => {}
+        }
         tokio::time::sleep(DELAY).await;
         search(&chain, &peers).await;
     }

@@ -7,12 +7,19 @@ use std::{
 };
 
 use super::{
-    bootstrap::Bootstrap, equivocation, error::RunError, handover, open::NodeKeys, peer_port::PeerPort,
-    ports::Ports, servers::Servers, watchdog,
+    bootstrap::Bootstrap,
+    equivocation,
+    error::RunError,
+    handover,
+    open::NodeKeys,
+    peer_port::{PeerPort, StartedNode},
+    ports::Ports,
+    servers::Servers,
+    watchdog,
 };
 use crate::{
     activity::Activity,
-    api::{Api, ApiParts, NodeBackend},
+    api::{Api, ApiParts, Attester, NodeBackend},
     audit_trail::AuditTrail,
     background::{erase, merge, reclaim, scrub, thread::BackgroundThread},
     blocks::{Chain, EntryAuthority},
@@ -87,6 +94,7 @@ impl Node {
         signer.start(checkpoints);
         let vitals = watchdog::start(&node, &consensus, &signer, disk.clone());
         let (strain, distance) = (strain(&node, &consensus, &signer), move || vitals.distance());
+        let attester = Attester { key: keys.block.clone(), peers: peers.clone() };
         let sequencer =
             Sequencer::start(&node, keys.block, &consensus, &chain, peers.versions(), strain, distance);
         let membership = MembershipService::new(&node, &consensus, &sequencer, &signer, peers.versions());
@@ -107,27 +115,29 @@ impl Node {
         membership::start(&membership, vkey, known_peers, &peers);
         tokio::spawn(Bootstrap::new(&membership).run());
         let trail = AuditTrail::start(&node, &sequencer, &signer, &peers);
-        peer_port.open(
-            consensus.clone(),
-            signer.clone(),
-            membership.clone(),
-            Arc::clone(&chain),
-            trail.clone(),
-            convictions.clone(),
-        );
         let api = Api::new(ApiParts {
             node: node.clone(),
-            backend: NodeBackend::new(consensus.clone(), sequencer, signer),
+            backend: NodeBackend::new(consensus.clone(), sequencer, signer.clone()),
             data_dir: config.node.data_dir.clone(),
             disk,
             membership: Some(membership.clone()),
             audit_trail: Some(trail.clone()),
             evidence,
-            convictions: Some(convictions),
+            convictions: Some(convictions.clone()),
+            attester: Some(attester),
             activity,
             quotas: config.quota.clone(),
             hides_private_ledgers: config.metrics.hide_private_ledgers,
             load: Load::new(move || log.appended_bytes()),
+        });
+        peer_port.open(StartedNode {
+            consensus: consensus.clone(),
+            signer,
+            membership: membership.clone(),
+            chain: Arc::clone(&chain),
+            audit_trail: trail.clone(),
+            convictions,
+            api: api.clone(),
         });
         let (context, servers) = (node, Servers::new());
         let this =

@@ -12,6 +12,7 @@ use quorate_proto::peer::v1 as pb;
 
 use super::{directories::KnownDirectories, servers::Servers};
 use crate::{
+    api::Api,
     audit_trail::AuditTrail,
     blocks::Chain,
     consensus::{Consensus, RaftHandler},
@@ -57,16 +58,8 @@ impl PeerPort {
     }
 
     /// This node takes part from now on: its peers get all answers.
-    pub(super) fn open(
-        &self,
-        consensus: Consensus,
-        signer: Signer,
-        membership: MembershipService,
-        chain: Arc<Chain>,
-        audit_trail: AuditTrail,
-        convictions: Convictions,
-    ) {
-        self.node.fill(StartedNode { consensus, signer, membership, chain, audit_trail, convictions });
+    pub(super) fn open(&self, node: StartedNode) {
+        self.node.fill(node);
     }
 }
 
@@ -106,13 +99,14 @@ impl Admission for NodeAdmission {
 }
 
 /// The parts of a running node that answer its peers.
-struct StartedNode {
-    consensus: Consensus,
-    signer: Signer,
-    membership: MembershipService,
-    chain: Arc<Chain>,
-    audit_trail: AuditTrail,
-    convictions: Convictions,
+pub(super) struct StartedNode {
+    pub(super) consensus: Consensus,
+    pub(super) signer: Signer,
+    pub(super) membership: MembershipService,
+    pub(super) chain: Arc<Chain>,
+    pub(super) audit_trail: AuditTrail,
+    pub(super) convictions: Convictions,
+    pub(super) api: Api,
 }
 
 impl PeerHandler for StartedNode {
@@ -148,6 +142,10 @@ impl PeerHandler for StartedNode {
 
     fn record<'a>(&'a self, peer: NodeId, key: &'a str, value: String) -> BoxFuture<'a, bool> {
         self.audit_trail.write_for(peer, key, value).boxed()
+    }
+
+    fn attest_login(&self, request: pb::AttestLoginRequest) -> BoxFuture<'_, Result<Bytes, String>> {
+        self.api.attest_login(request).boxed()
     }
 
     fn take_evidence(&self, evidence: String) -> BoxFuture<'_, Vec<NodeId>> {

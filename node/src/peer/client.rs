@@ -35,6 +35,9 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// Time for an answer about a registration, which is given when it is agreed on.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// A node may have to fetch an issuer's keys before it attests a login.
+const ATTEST_TIMEOUT: Duration = Duration::from_secs(7);
+
 /// Blocks in one message, at most.
 pub(super) const MAX_BLOCKS: usize = 4_096;
 
@@ -167,6 +170,21 @@ impl Peers {
             client.record(pb::RecordRequest { envelope, key, value }).await
         };
         Ok(self.call(node, TIMEOUT, call, |answer| answer.envelope.as_ref()).await?.taken)
+    }
+
+    /// Asks `node` to attest a login.
+    ///
+    /// # Errors
+    /// The node did not respond.
+    pub async fn attest_login(
+        &self,
+        node: NodeId,
+        request: pb::AttestLoginRequest,
+    ) -> Result<pb::AttestLoginResponse, PeerError> {
+        let call = move |mut client: Client, envelope| async move {
+            client.attest_login(pb::AttestLoginRequest { envelope, ..request }).await
+        };
+        self.call(node, ATTEST_TIMEOUT, call, |answer| answer.envelope.as_ref()).await
     }
 
     /// Sends evidence to `node`, even if it is banned, and returns the nodes that it has convicted as a result.

@@ -105,6 +105,11 @@ pub trait PeerHandler: Send + Sync + 'static {
         Box::pin(std::future::ready(Vec::new()))
     }
 
+    /// Verifies the token or the certificate of a login. Returns this node's signature of the login, or why it refuses.
+    fn attest_login(&self, _request: pb::AttestLoginRequest) -> BoxFuture<'_, Result<Bytes, String>> {
+        Box::pin(std::future::ready(Err("this node attests no logins".to_owned())))
+    }
+
     /// `peer` has a record for the audit trail, which nobody has checked. Says whether it is taken.
     fn record<'a>(&'a self, peer: NodeId, key: &'a str, value: String) -> BoxFuture<'a, bool>;
 }

@@ -325,6 +325,21 @@ impl Peer for Service {
         Ok(Response::new(pb::RecordResponse { envelope, taken }))
     }
 
+    async fn attest_login(
+        &self,
+        request: Request<pb::AttestLoginRequest>,
+    ) -> Result<Response<pb::AttestLoginResponse>, Status> {
+        let peer = self.authorized(&request)?;
+        let request = request.into_inner();
+        let envelope = self.checked(peer, request.envelope.as_ref())?;
+        let node = self.handlers.node.get().ok_or_else(|| status(Refusal::NotYet))?;
+        let response = pb::AttestLoginResponse { envelope, ..pb::AttestLoginResponse::default() };
+        Ok(Response::new(match node.attest_login(request).await {
+            Ok(signature) => pb::AttestLoginResponse { signature, ..response },
+            Err(refusal) => pb::AttestLoginResponse { refusal, ..response },
+        }))
+    }
+
     async fn forward_evidence(
         &self,
         request: Request<pb::ForwardEvidenceRequest>,

@@ -43,9 +43,10 @@ impl FeatureGate {
             Some(needed) if needed.0 > view.cluster().features => needed,
             _ => return Ok(None),
         };
-        // The transaction that founds a closed cluster records the feature itself: no other release can be a founder.
-        let is_of_system = request.ledger == LedgerName::SYSTEM;
-        if is_of_system && request.writes.iter().any(|write| write.key == FEATURES_KEY) {
+        // The first transaction records the feature itself, and no other release can be a founder.
+        let records_itself = request.ledger == LedgerName::SYSTEM
+            && request.writes.iter().any(|write| write.key == FEATURES_KEY);
+        if records_itself && view.cluster().registry.cosigners().is_none() {
             return Ok(None);
         }
         let status = self.consensus.status().borrow().clone();
@@ -61,6 +62,9 @@ impl FeatureGate {
             feature,
             "used for the first time: releases that do not know it can no longer take part"
         );
+        if records_itself {
+            return Ok(None);
+        }
         // Requests that need it at the same time are answered by one record.
         let key = Bytes::from(format!("features/{newest}"));
         let record = (FEATURES_KEY.to_vec(), FeaturesRecord { newest }.encode_to_vec());

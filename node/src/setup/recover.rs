@@ -211,10 +211,9 @@ fn recover_in(
         previous: lineage.previous.clone(),
         ledgers: view.ledgers().iter().map(|ledger| continued(ledger)).collect(),
     };
-    let is_hardened = view.cluster().access.hardening().is_some();
     drop(view);
     let made = lineage.clone();
-    let cluster = make(plan, out, now, continues, is_hardened, |cluster, path, identity| {
+    let cluster = make(plan, out, now, continues, |cluster, path, identity| {
         let (origin, membership) = (cluster.origin.clone(), membership(cluster));
         Ok(state.into_successor(path, identity, Successor { origin, membership, lineage })?)
     })?;

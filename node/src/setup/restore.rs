@@ -5,8 +5,7 @@ use std::path::Path;
 use quorate_archive::{Archive, ArchivedLedger, Block, Transaction};
 use quorate_core::answer::KeyRange;
 use quorate_core::{
-    access::LEDGER_PREFIX, entry::Operation, hardening::HARDENING_KEY, name::LedgerName, policy::Policy,
-    position::Micros,
+    access::LEDGER_PREFIX, entry::Operation, name::LedgerName, policy::Policy, position::Micros,
 };
 use quorate_ledger::{
     effects::{Content, TransactionRecord},
@@ -71,7 +70,7 @@ pub fn restore(
         ledgers: manifest.ledgers.iter().map(ledger_file).collect(),
     };
     let mut made = None;
-    let cluster = make(plan, out, now, continues, system.is_hardened, |cluster, path, identity| {
+    let cluster = make(plan, out, now, continues, |cluster, path, identity| {
         StateStore::import::<ContinueError>(path, identity, &options(), |importer| {
             for ledger in &manifest.ledgers {
                 fill(archive, ledger, importer, &mut progress)?;
@@ -90,7 +89,6 @@ const RESTORED: &str = "restored";
 /// What has to be known about `_system` before the new cluster's files are created and the history is imported.
 #[derive(Default)]
 struct SystemHistory {
-    is_hardened: bool,
     /// Whether the last transaction is a [renewal](quorate_ledger::renewal). Nothing else writes only existing ledger records.
     ends_with_renewal: bool,
 }
@@ -104,7 +102,6 @@ impl SystemHistory {
         };
         archive.walk(system, |block| {
             for operations in block.transactions().iter().map(Transaction::operations) {
-                history.is_hardened |= operations.iter().any(|operation| operation.key == HARDENING_KEY);
                 history.ends_with_renewal = operations.iter().all(replaces_ledger_record);
             }
             Ok::<(), ContinueError>(())

@@ -72,14 +72,13 @@ pub(super) fn make(
     out: &Path,
     now: Micros,
     mut continues: ContinuedFile,
-    is_hardened: bool,
     seed: impl FnOnce(&Cluster, &Path, Identity) -> Result<(), ContinueError>,
 ) -> Result<Cluster, ContinueError> {
     check_plan(plan, out)?;
     let new = NewDirectory::begin(out)?;
     let making = new.path();
     continues.ledgers.truncate(LISTED_LEDGERS);
-    let cluster = provision_continuing(plan, making, now, continues, is_hardened)?;
+    let cluster = provision_continuing(plan, making, now, continues)?;
     let data = |id: u64| making.join(format!("node-{id}")).join(&plan.data_dir);
     let identity = |node_id| Identity::new(cluster.id, node_id);
     let mut first = None;

@@ -10,6 +10,7 @@ use quorate_core::{
         ACCESS_KEY, AccessRecord, CredentialRecord, Grant, PrincipalRecord, RevocationRecord, Role,
         credential_key, principal_key, revocation_key,
     },
+    features::{FEATURES_KEY, FeaturesRecord, SIGNED_WRITES},
     hardening::{AdminKey, AdminPublicKey, HARDENING_KEY, HardeningRecord, SystemView, is_administrative},
     hash::Hash,
     login::{
@@ -81,8 +82,10 @@ pub fn access_records(
         credentials.push(change.put_credential(credential, &format!("credentials[{position}]"))?);
     }
     change.revoke(request.revoked_keys)?;
+    let removed = request.issuers.iter().filter(|issuer| issuer.rules.is_empty());
+    let removed: Vec<String> = removed.map(|issuer| issuer.name.clone()).collect();
     change.put_issuers(request.issuers)?;
-    change.list_new_keys(&principals, credentials);
+    change.amend_hardening(&principals, credentials, &removed);
     Ok(change.records)
 }
 
@@ -100,6 +103,10 @@ pub fn hardening_records(
     let mut change =
         Change { view: SystemView { hardening: Some(&record), ..view }, cluster, records: Vec::new() };
     change.put(HARDENING_KEY.to_vec(), &record, ExpectedRevision::Any);
+    // A leader cannot record a feature in a hardened cluster, so the administrator's signature covers that too.
+    if record.signed_writes && !view.has_signed_writes() {
+        change.put(FEATURES_KEY.to_vec(), &FeaturesRecord { newest: SIGNED_WRITES }, ExpectedRevision::Any);
+    }
     let mut unregistered = Vec::new();
     for key_id in request.revoked_keys {
         // A signing key obliges its principal to sign until its own record says that it is revoked.
@@ -202,7 +209,14 @@ impl Change<'_> {
 
     /// Makes new keys of administrative principals administrator keys. An existing key is never listed implicitly, because a leader
     /// may have registered it before the cluster was hardened.
-    fn list_new_keys(&mut self, principals: &[PrincipalRecord], credentials: Vec<CredentialRecord>) {
+    ///
+    /// A removed issuer loses its declaration as unsigned, which would otherwise apply to the next issuer of that name.
+    fn amend_hardening(
+        &mut self,
+        principals: &[PrincipalRecord],
+        credentials: Vec<CredentialRecord>,
+        removed_issuers: &[String],
+    ) {
         let view = self.view;
         let Some(hardening) = view.hardening else { return };
         let needs_listing = |credential: &CredentialRecord| {
@@ -218,10 +232,13 @@ impl Change<'_> {
             .filter(needs_listing)
             .map(|credential| AdminKey { public_key: credential.public_key, principal: credential.principal })
             .collect();
+        let mut record = hardening.clone();
+        record.unsigned_issuers.retain(|name| !removed_issuers.contains(name));
         if !added.is_empty() {
-            let mut record = hardening.clone();
             record.keys.retain(|key| !view.is_revoked(&key.id()));
             record.keys.extend(added);
+        }
+        if record != *hardening {
             self.put(HARDENING_KEY.to_vec(), &record, ExpectedRevision::Current);
         }
     }

@@ -281,6 +281,7 @@ impl Run<'_> {
             pre_vote: choices.below(4) == 1,
             // Otherwise the lease of the leader before refuses it.
             leadership_transfer: choices.below(4) != 1,
+            committed_block: None,
         };
         let answer = self.consensus.inbound().vote(from.into(), request).await?;
         assert!(!answer.granted || last >= own, "a vote for {last:?}, which is behind {own:?}");

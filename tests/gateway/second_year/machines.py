@@ -81,7 +81,7 @@ class Site(contextlib.ExitStack):
         return " ".join(f"--node {node.number}={node.host}" for node in self.nodes)
 
     def create(self):
-        created = self.admin.json(f"quorate init --hardened --name year.example/2 --out cluster {self.node_options()}")
+        created = self.admin.json(f"quorate init --name year.example/2 --out cluster {self.node_options()}")
         self.start(created["cluster"])
         self.admin.sh("quorate ledger create packages")
         self.admin.sh("quorate access grant anonymous --role reader --ledger packages")

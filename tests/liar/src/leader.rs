@@ -104,7 +104,7 @@ impl Sender {
 impl Leader {
     /// Starts a hardened cluster of three, and takes the place of node 1.
     pub async fn start() -> Result<Self, Failure> {
-        let mut cluster = Cluster::prepare_hardened(3);
+        let mut cluster = Cluster::prepare(3);
         (1..=3).for_each(|node| cluster.configure(node, slow_elections));
         cluster.start_all();
         cluster.terminate(1);

@@ -31,7 +31,7 @@ pub(crate) fn commit(
     };
     // As on a node, the retry of a committed request is answered whatever its author may do now.
     if !state.is_before_upgrade && !state.is_known(&request) {
-        let salt = marks::admit(state.access(), author, &name, &request.writes, state::META_SALT);
+        let salt = marks::admit(state.access(), &request, &name, true, state::META_SALT);
         request.meta_salt = salt.map_err(|denial| rejected(&denial.into()))?.to_vec().into();
     }
     access::sign(state.access(), &name, &mut request);

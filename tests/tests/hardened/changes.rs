@@ -39,7 +39,7 @@ fn administer(cluster: &Cluster, shell: &Shell, name: &str) {
 
 #[test]
 fn an_operator_certificate_administers_with_access_control_disabled() {
-    let cluster = Cluster::start_hardened(1);
+    let cluster = Cluster::start(1);
     let operator = operator(&cluster);
     administer(&cluster, &operator, "first");
     ok(&operator, "access close --yes");
@@ -78,8 +78,10 @@ fn an_unlisted_certificate_and_a_login_have_no_administrative_power() {
     for command in ["ledger create old", "ledger freeze old", "ledger archive old --to old"] {
         ok(&operator, command);
     }
-    for shell in [&issue_operator(&cluster, "second"), &login] {
-        ok(shell, "put k v");
+    let second = issue_operator(&cluster, "second");
+    says(&second, "put k v", 1, NOT_LISTED);
+    ok(&login, "put k v");
+    for shell in [&second, &login] {
         for command in [
             "access add spare --role administrator",
             "access open",
@@ -104,11 +106,11 @@ fn an_unlisted_certificate_and_a_login_have_no_administrative_power() {
 }
 
 #[test]
-fn a_signed_ledger_accepts_only_signing_keys_and_administrator_keys() {
+fn a_signed_ledger_refuses_unsigned_credentials() {
     let cluster = hardened(1);
     let operator = operator(&cluster);
     let (signing, _) = principal(&cluster, "release", "--role notary --ledger * --sign");
-    let (ordinary, _) = principal(&cluster, "ci", "--role notary --ledger *");
+    let (ordinary, _) = principal(&cluster, "ci", "--role notary --ledger * --unsigned");
     let (eraser, _) = principal(&cluster, "privacy", "--role eraser --ledger default --sign");
     fs::write(cluster.path().join("app.bin"), "build").unwrap();
     ok(&operator, "hardening require-signatures def*");

@@ -52,7 +52,7 @@ fn a_successor_has_new_administrator_keys_and_the_same_signed_ledgers() {
     }
     let restored = ok(&Shell::of(&old), "backup restore backup --out again --node 1=127.0.0.1").stdout;
     assert!(
-        restored.contains("replace all earlier administrator keys") && restored.contains("again/recovery"),
+        restored.contains("its only administrator keys") && restored.contains("again/recovery"),
         "{restored}"
     );
 }

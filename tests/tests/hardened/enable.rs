@@ -8,10 +8,12 @@ use quorate_tests::{
     shell::Shell,
 };
 
-use super::support::{holder, issue_operator, principal, shown_keys};
+use super::support::{
+    holder, holder_that_cannot_sign, issue_operator, of_release_0_3, principal, shown_keys,
+};
 use crate::{
     access::done,
-    credentials::support::{node, ok, operator, says},
+    credentials::support::{ok, operator, run, says},
 };
 
 const ENABLE: &str = "hardening enable --recovery-dir recovery";
@@ -22,7 +24,7 @@ fn is_recommended(shell: &Shell) -> bool {
 
 #[test]
 fn a_planted_administrator_key_does_not_survive_hardening() {
-    let cluster = node();
+    let cluster = of_release_0_3(false);
     let operator = operator(&cluster);
     let (alice, _) = principal(&cluster, "alice", "--role administrator");
     let (bob, bob_key) = principal(&cluster, "bob", "--role operator");
@@ -34,6 +36,7 @@ fn a_planted_administrator_key_does_not_survive_hardening() {
     );
     assert!(is_recommended(&operator));
     says(&operator, "hardening require-signatures default", 1, "is not hardened");
+    says(&operator, "hardening enable --yes", 2, "--recovery-dir");
 
     let enable = format!("{ENABLE} --key {} --key operator/operator.crt", &bob_key[..16]);
     says(&alice, &format!("{enable} --yes"), 2, planted_key);
@@ -47,7 +50,8 @@ fn a_planted_administrator_key_does_not_survive_hardening() {
     }
     assert_eq!(shown_keys(&bob), ["alice valid", "bob valid", "operator valid"]);
     says(&alice.clone().with("QUORATE_API_KEY", planted["api_key"].as_str().unwrap()), "get k", 1, "revoked");
-    ok(&alice, "put k unsigned");
+    assert_eq!(ok(&bob, "hardening show -o json").document()["signed_writes"], true);
+    ok(&alice, "put k v");
     ok(&bob, "ledger freeze default");
     assert!(!is_recommended(&operator));
     // This is what an administrator sees if a leader has hardened the cluster first.
@@ -56,8 +60,51 @@ fn a_planted_administrator_key_does_not_survive_hardening() {
 }
 
 #[test]
+fn the_step_lists_who_loses_the_power_to_trust() {
+    for was_hardened in [false, true] {
+        let cluster = of_release_0_3(was_hardened);
+        let operator = operator(&cluster);
+        let (ci, ci_key) = principal(&cluster, "ci", "--role builder --ledger default");
+        let (plain, plain_key) = principal(&cluster, "plain", "--role builder --ledger default");
+        let legacy = holder_that_cannot_sign(&cluster, "legacy");
+        let add = "access add legacy --role builder --ledger default --certificate legacy.crt";
+        says(&operator, add, 0, "will declare it unsigned");
+        ok(&operator, "access grant anonymous --role builder --ledger public");
+        ok(&legacy, "notarize pkg:npm/before@1.0.0");
+        says(
+            &operator,
+            &format!("hardening allow-unsigned {plain_key}"),
+            1,
+            "does not require signed writes",
+        );
+        assert!(is_recommended(&operator));
+
+        let enable =
+            format!("{} --unsigned {plain_key}", if was_hardened { "hardening enable" } else { ENABLE });
+        let review = run(&operator, &enable).stderr;
+        let (_, effects) = review.split_once("lose the power to trust").expect(&review);
+        let (unsigned, signing) = effects.split_once("must sign every write").unwrap();
+        for entry in [&plain_key, "legacy: its key type cannot sign", "anonymous"] {
+            assert!(unsigned.contains(entry) && !signing.contains(entry), "{entry}: {review}");
+        }
+        assert!(signing.contains(&ci_key) && signing.contains("log in again"), "{review}");
+        for changed in [true, false] {
+            let shown = ok(&operator, &format!("{enable} --yes -o json")).document();
+            assert_eq!((&shown["changed"], &shown["signed_writes"]), (&changed.into(), &true.into()));
+            assert_eq!(shown["unsigned_keys"].as_array().unwrap().len(), 2);
+        }
+        assert!(!is_recommended(&operator));
+        ok(&ci, "notarize pkg:npm/after@1.0.0");
+        for (shell, key) in [(&plain, "a"), (&legacy, "b")] {
+            ok(shell, &format!("put {key} v"));
+            says(shell, "notarize pkg:npm/other@1.0.0", 1, "cannot confer trust");
+        }
+    }
+}
+
+#[test]
 fn a_refused_attempt_keeps_its_recovery_key_and_earlier_invitations_are_void() {
-    let mut cluster = Cluster::start(1);
+    let mut cluster = Cluster::start_as_of_release_0_3(1, false);
     let operator = operator(&cluster);
     let enable = format!("{ENABLE} --yes");
     says(&Shell::of(&cluster), &enable, 2, "an operator certificate");
@@ -82,7 +129,7 @@ fn a_refused_attempt_keeps_its_recovery_key_and_earlier_invitations_are_void() {
 
 #[test]
 fn the_commands_of_the_page_work() {
-    let cluster = node();
+    let cluster = of_release_0_3(false);
     issue_operator(&cluster, "operator-2");
     let successor = issue_operator(&cluster, "operator-3");
     let drill = Drill::on(&cluster).operator();

@@ -54,7 +54,7 @@ fn a_restarted_leader_brings_the_follower_that_it_needs_through_a_membership_cha
 
 #[tokio::test]
 async fn a_snapshot_takes_a_new_node_past_a_replacement() {
-    let mut cluster = Cluster::prepare_hardened(1);
+    let mut cluster = Cluster::prepare(1);
     cluster.start_all();
     cluster.new_node_with(small_logs);
     ok(&operator(&cluster), "member replace 1 --by 2");
@@ -71,7 +71,7 @@ async fn a_snapshot_takes_a_new_node_past_a_replacement() {
 
 #[test]
 fn a_follower_refuses_a_first_transaction_with_other_administrator_keys() {
-    let mut cluster = Cluster::prepare_hardened(3);
+    let mut cluster = Cluster::prepare(3);
     for node in [1, 2] {
         edit_cluster_file(&cluster, node, with_swapped_keys);
         cluster.start_node(node);

@@ -1,7 +1,8 @@
 //! Hardened clusters with access control, and their administrators.
 
-use std::process::Command;
+use std::{fs, process::Command};
 
+use quorate_client::files::write_secret;
 use quorate_tests::{
     cluster::{Cluster, binary},
     shell::Shell,
@@ -12,13 +13,35 @@ use crate::credentials::support::{machine, ok, operator};
 pub(super) const NOT_LISTED: &str = "is not an administrator key";
 
 pub(crate) fn hardened(nodes: u64) -> Cluster {
-    let mut cluster = Cluster::made_by(nodes, |out| {
-        let mut init = Command::new(binary());
-        init.args(["init", "--hardened", "--name", "test.example/hardened", "--out"]).arg(out);
-        init
-    });
+    let mut cluster = prepare(nodes);
     cluster.start_all();
     cluster
+}
+
+/// A node that release 0.3.0 created, with or without `--hardened`.
+pub(super) fn of_release_0_3(hardened: bool) -> Cluster {
+    let mut cluster = prepare(1);
+    cluster.as_of_release_0_3(hardened);
+    cluster.start_all();
+    cluster
+}
+
+fn prepare(nodes: u64) -> Cluster {
+    Cluster::made_by(nodes, |out| {
+        let mut init = Command::new(binary());
+        init.args(["init", "--name", "test.example/hardened", "--out"]).arg(out);
+        init
+    })
+}
+
+/// Writes `STEM.crt` and `STEM.key` with a P-384 key, which can connect but cannot sign.
+pub(super) fn holder_that_cannot_sign(cluster: &Cluster, stem: &str) -> Shell {
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384).unwrap();
+    let certificate = rcgen::CertificateParams::default().self_signed(&key).unwrap();
+    let path = |extension| cluster.path().join(format!("{stem}.{extension}"));
+    fs::write(path("crt"), certificate.pem()).unwrap();
+    write_secret(&path("key"), key.serialize_pem().as_bytes()).unwrap();
+    holder(cluster, stem)
 }
 
 /// Adds a principal, and returns a machine with its API key, and the ID of that key.

@@ -11,6 +11,7 @@ use quorate_trail::names;
 use super::error::HardenError;
 use super::keys::{KeyReference, extended, unlisted_keys};
 use super::recovery::RecoveryFiles;
+use super::unsigned::Credentials;
 use crate::access::trails_under;
 
 /// How often a change is decided before it is abandoned.
@@ -97,6 +98,29 @@ pub async fn require_signatures(client: &Client, ledger: &str, required: bool) -
         Ok(Vec::new())
     })
     .await
+}
+
+/// Sets whether these credentials write without a signature. Declarations of revoked keys are dropped, to keep the record small.
+pub async fn allow_unsigned(
+    client: &Client,
+    named: &Credentials,
+    allowed: bool,
+) -> Result<bool, HardenError> {
+    let amended = amend(client, |view, record| {
+        if !record.signed_writes {
+            return Err(HardenError::NoSignedWrites);
+        }
+        record.unsigned_keys.retain(|id| Hash::try_from(&**id).is_ok_and(|id| !view.is_revoked(&id)));
+        match allowed {
+            true => named.declare(view, record)?,
+            false => named.withdraw(view, record)?,
+        }
+        Ok(Vec::new())
+    });
+    match amended.await {
+        Err(HardenError::NotHardened) => Err(HardenError::NoSignedWrites),
+        result => result,
+    }
 }
 
 /// Replaces the recovery key, which must be the client's, with the one in `next`. That key is generated if it does not exist.

@@ -16,7 +16,11 @@ pub enum HardenError {
     File(#[from] FileError),
     #[error("this cluster is not hardened")]
     NotHardened,
-    #[error("this cluster is already hardened, but with other keys, or its list of keys has changed since")]
+    #[error("this cluster does not require signed writes yet, so there is nothing to declare")]
+    NoSignedWrites,
+    #[error("this cluster is not hardened, so it needs a recovery key")]
+    NoRecoveryDirectory,
+    #[error("this cluster is already hardened, but with other keys")]
     HardenedDifferently,
     #[error("other administrators keep changing the cluster, so the change could not be completed")]
     Contended,
@@ -28,6 +32,10 @@ pub enum HardenError {
     AmbiguousKey(String),
     #[error("key {key} cannot be an administrator key: {problem}")]
     Ineligible { key: Hash, problem: String },
+    #[error("key {key} cannot be declared unsigned: {problem}")]
+    CannotBeUnsigned { key: Hash, problem: String },
+    #[error("there is no issuer {0}")]
+    UnknownIssuer(String),
     #[error("administrative principals have other valid keys: {}", names(.0))]
     OtherKeys(Vec<AdminKey>),
     #[error("key {0} is the last key that can manage the list of administrator keys")]

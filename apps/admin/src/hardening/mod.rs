@@ -1,4 +1,4 @@
-//! Hardens a running cluster, and maintains its administrator keys, recovery key and signed ledgers.
+//! Hardens a running cluster, and maintains its administrator keys, recovery key, signed ledgers and unsigned credentials.
 //!
 //! Every decision is based on proven system records, and is signed only if they are still current. [`Plan::enable`] fails if they
 //! have changed, because a person has reviewed them. The other changes are decided again, and are safe to repeat.
@@ -8,9 +8,13 @@ mod enable;
 mod error;
 mod keys;
 mod recovery;
+mod unsigned;
 
-pub use amend::{add_keys, remove_key, replace_keys, require_signatures, rotate_recovery_key};
-pub use enable::Plan;
+pub use amend::{
+    add_keys, allow_unsigned, remove_key, replace_keys, require_signatures, rotate_recovery_key,
+};
+pub use enable::{Decisions, Plan};
 pub use error::HardenError;
 pub use keys::{KeyReference, unlisted_keys, valid_keys};
 pub use recovery::RecoveryFiles;
+pub use unsigned::{Credentials, keys_that_cannot_sign, may_write, writing_keys};

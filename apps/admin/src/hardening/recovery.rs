@@ -26,7 +26,7 @@ pub struct RecoveryFiles {
 }
 
 impl RecoveryFiles {
-    /// The files in this directory, named as `quorate init --hardened` names them.
+    /// The files in this directory, named as `quorate init` names them.
     pub fn new(directory: &Path) -> Self {
         Self {
             directory: directory.to_owned(),

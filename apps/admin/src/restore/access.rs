@@ -124,7 +124,7 @@ impl LostAccess {
         }
         if let Some(then) = self.last.view().hardening {
             let signed = now.view().hardening.map(|hardening| hardening.signed_ledgers.as_slice());
-            if signed.is_none() {
+            if signed.is_none() || (then.signed_writes && !now.view().has_signed_writes()) {
                 steps.push("the cluster was hardened: run `quorate hardening enable`".to_owned());
             }
             for pattern in then.signed_ledgers.iter().filter(|it| !signed.unwrap_or_default().contains(it)) {

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use prost::Message;
 use quorate_client::TransactionRecord;
+use quorate_core::access::{ACCESS_KEY, AccessRecord};
+use quorate_core::batch::RootVerifier;
 use quorate_core::entry::OpKind;
 use quorate_core::epochs::{COSIGNERS_KEY, CosignerSet};
 use quorate_core::hardening::{HARDENING_KEY, RecordWrite, SystemRecords, SystemTransaction};
@@ -11,9 +13,12 @@ use quorate_core::lineage::{LINEAGE_PREFIX, Lineage};
 use quorate_core::name::{ClusterOrigin, LedgerName};
 use quorate_core::position::LogIndex;
 
-use super::holders::RegisteredKeys;
-use super::powers::{Powers, Violation};
-use crate::signing_keys::{AuthoredTransaction, LEEWAY};
+use super::holders::Registrations;
+use super::logins::Logins;
+use super::powers::{Case, Powers};
+use super::violation::Violation;
+use crate::authored::AuthoredTransaction;
+use crate::signing_keys::LEEWAY;
 
 /// The authority in a cluster and in those whose history it continues.
 #[derive(Debug)]
@@ -22,6 +27,7 @@ pub(crate) struct AuthorityHistory {
     records: SystemRecords,
     /// Oldest first.
     clusters: Vec<ClusterHistory>,
+    pub(crate) logins: Logins,
     signatures: u64,
 }
 
@@ -31,12 +37,13 @@ struct ClusterHistory {
     inherited_sizes: BTreeMap<String, u64>,
     /// Each state with the time at which it began, which is 0 for the first. `None` until the cluster is hardened.
     states: Vec<(u64, Option<Powers>)>,
-    registered: RegisteredKeys,
+    registrations: Registrations,
 }
 
 impl AuthorityHistory {
     pub(crate) fn new(audited: ClusterOrigin) -> Self {
-        Self { records: SystemRecords::new(audited.clone()), audited, clusters: Vec::new(), signatures: 0 }
+        let records = SystemRecords::new(audited.clone());
+        Self { audited, records, clusters: Vec::new(), logins: Logins::default(), signatures: 0 }
     }
 
     pub(crate) fn is_hardened(&self) -> bool {
@@ -59,13 +66,18 @@ impl AuthorityHistory {
             writes: &writes,
         })?;
         self.signatures += u64::from(is_signed);
+        // Before signed writes, nothing has verified the attestations of a login.
+        if self.records.view().has_signed_writes() {
+            self.logins.add(transaction);
+        }
         let may_change_powers =
             begins_cluster || is_signed || writes.iter().any(|write| write.key == HARDENING_KEY);
         writes.into_iter().try_for_each(|write| self.records.put(write))?;
         if may_change_powers && let Some(cluster) = self.clusters.last_mut() {
-            let powers = Powers::of(&self.records.view());
+            let access: AccessRecord = self.records.record(ACCESS_KEY)?;
+            let powers = Powers::of(&self.records.view(), access.closed);
             let from = if cluster.states.is_empty() { 0 } else { transaction.time.get() };
-            cluster.registered.update(&self.records.view(), from);
+            cluster.registrations.update(&self.records.view(), from);
             if cluster.states.last().is_none_or(|(_, before)| *before != powers) {
                 cluster.states.push((from, powers));
             }
@@ -109,29 +121,32 @@ impl AuthorityHistory {
         self.clusters.push(ClusterHistory {
             inherited_sizes,
             states: Vec::new(),
-            registered: RegisteredKeys::default(),
+            registrations: Registrations::default(),
         });
         Ok(true)
     }
 
-    /// Checks a transaction of another ledger, and returns whether an administrator's signature on it was verified.
+    /// Checks a transaction of another ledger, and returns whether its signature was verified. A violation is final only if no
+    /// logins of its time are [missing](Logins::missing).
     pub(crate) fn check(
         &self,
         ledger: &LedgerName,
         index: LogIndex,
         transaction: &AuthoredTransaction<'_>,
+        roots: &mut RootVerifier,
     ) -> Result<bool, Violation> {
         let is_writer = |cluster: &&ClusterHistory| {
             cluster.inherited_sizes.get(ledger.as_str()).is_none_or(|size| *size <= index.get())
         };
-        let Some(ClusterHistory { states, registered, .. }) = self.clusters.iter().rfind(is_writer) else {
+        let Some(ClusterHistory { states, registrations, .. }) = self.clusters.iter().rfind(is_writer) else {
             return Ok(false);
         };
-        let time = transaction.leaf.time.get();
+        let (case, time) =
+            (Case { ledger, transaction, registrations, logins: &self.logins }, transaction.time());
         let mut violation = None;
         for (from, powers) in states.iter().rev().skip_while(|(from, _)| *from > time.saturating_add(LEEWAY))
         {
-            match powers.as_ref().map_or(Ok(false), |powers| powers.check(ledger, transaction, registered)) {
+            match powers.as_ref().map_or(Ok(false), |powers| powers.check(&case, roots)) {
                 Ok(is_signed) => return Ok(is_signed),
                 Err(found) => violation = violation.or(Some(found)),
             }

@@ -2,32 +2,34 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::access::{Grant, OPERATOR};
+use quorate_core::access::{CredentialRecord, Grant, OPERATOR};
 use quorate_core::hardening::{HardeningError, SystemView};
 use quorate_core::hash::Hash;
-use quorate_core::name::LedgerName;
-use quorate_core::position::Micros;
-use quorate_core::seal;
 
-use crate::signing_keys::{AuthoredTransaction, LEEWAY};
+use super::timeline::Timeline;
+use crate::authored::AuthoredTransaction;
+use crate::signing_keys::LEEWAY;
 
 /// The principal for which a key signs.
 #[derive(Debug, PartialEq)]
 pub(super) struct Holder {
     pub(super) principal: String,
-    pub(super) grants: Vec<Grant>,
-    /// 0 if the key never expires.
-    expires_at: u64,
+    pub(super) expires_at: u64,
 }
 
 impl Holder {
-    pub(super) fn new(view: &SystemView<'_>, key: &Hash, principal: &str) -> Self {
-        let credential = view.credentials.get(key).filter(|_| principal != OPERATOR);
-        Self {
-            principal: principal.to_owned(),
-            grants: view.grants(principal).to_vec(),
-            expires_at: credential.map_or(0, |credential| credential.expires_at),
-        }
+    pub(super) fn operator() -> Self {
+        Self { principal: OPERATOR.to_owned(), expires_at: u64::MAX }
+    }
+
+    /// Returns `None` if the key is revoked or not registered. Expiry is checked later, at the time of each transaction.
+    pub(super) fn registered(view: &SystemView<'_>, key: &Hash) -> Option<Self> {
+        let CredentialRecord { principal, expires_at, .. } =
+            view.credentials.get(key).filter(|_| !view.is_revoked(key))?;
+        Some(Self {
+            principal: principal.clone(),
+            expires_at: if *expires_at == 0 { u64::MAX } else { *expires_at },
+        })
     }
 
     /// Checks that the key had not expired, and that the transaction is attributed to this principal.
@@ -36,65 +38,57 @@ impl Holder {
         key: Hash,
         transaction: &AuthoredTransaction<'_>,
     ) -> Result<(), HardeningError> {
-        if self.expires_at != 0 && transaction.leaf.time.get() >= self.expires_at {
+        if transaction.time() >= self.expires_at {
             return Err(HardeningError::InvalidKey { key, principal: self.principal.clone() });
         }
-        if self.principal != transaction.meta.author {
+        if self.principal != transaction.author {
             return Err(HardeningError::OtherAuthor {
-                author: transaction.meta.author.escape_debug().to_string(),
+                author: transaction.shown_author(),
                 principal: self.principal.clone(),
             });
         }
         Ok(())
     }
-
-    pub(super) fn check_replaces(&self, ledger: &LedgerName, keys: &[&[u8]]) -> Result<(), HardeningError> {
-        match keys.iter().find(|key| !seal::may_replace(&self.grants, ledger, key)) {
-            Some(key) if self.principal != OPERATOR => Err(HardeningError::NotGranted {
-                principal: self.principal.clone(),
-                action: format!("changing key \"{}\"", key.escape_ascii()),
-            }),
-            _ => Ok(()),
-        }
-    }
 }
 
-/// The history of each registered key. A cluster can have many, so they are not copied into each of its states.
+/// The history of the registered keys and the roles.
 #[derive(Debug, Default)]
-pub(super) struct RegisteredKeys(BTreeMap<Hash, Vec<Span>>);
-
-#[derive(Debug)]
-struct Span {
-    holder: Holder,
-    from: u64,
-    /// `None` while it is in force.
-    until: Option<u64>,
+pub(super) struct Registrations {
+    keys: Timeline<Hash, Holder>,
+    grants: Timeline<String, Vec<Grant>>,
+    /// When each key was first registered or revoked. From then on, replicas ignore its logins.
+    known_since: BTreeMap<Hash, u64>,
 }
 
-impl RegisteredKeys {
+impl Registrations {
     /// Records the state that begins at `time`.
     pub(super) fn update(&mut self, view: &SystemView<'_>, time: u64) {
-        for key in view.credentials.keys() {
-            // Expiry is checked later, at the time of each transaction.
-            let principal = view.signer(key, Micros::default()).ok();
-            let holder = principal.map(|principal| Holder::new(view, key, principal));
-            let spans = self.0.entry(*key).or_default();
-            if let Some(current) = spans.last_mut().filter(|span| span.until.is_none()) {
-                if holder.as_ref() == Some(&current.holder) {
-                    continue;
-                }
-                current.until = Some(time);
-            }
-            spans.extend(holder.map(|holder| Span { holder, from: time, until: None }));
+        for key in view.credentials.keys().chain(view.revocations) {
+            self.keys.set(*key, Holder::registered(view, key), time);
+            self.known_since.entry(*key).or_insert(time);
+        }
+        for (name, principal) in view.principals {
+            self.grants.set(name.clone(), Some(principal.grants.clone()), time);
         }
     }
 
     /// The holders of a key in the states near `time`.
     pub(super) fn holders(&self, key: &Hash, time: u64) -> impl Iterator<Item = &Holder> {
-        let is_near = move |span: &&Span| {
-            span.from <= time.saturating_add(LEEWAY)
-                && span.until.is_none_or(|until| time <= until.saturating_add(LEEWAY))
-        };
-        self.0.get(key).into_iter().flatten().filter(is_near).map(|span| &span.holder)
+        self.keys.near(key, time)
+    }
+
+    /// Whether a login of this key could write in a state near `time`.
+    pub(super) fn allows_login(&self, key: &Hash, time: u64) -> bool {
+        self.known_since.get(key).is_none_or(|since| time <= since.saturating_add(LEEWAY))
+    }
+
+    /// Whether the author is `operator`, or had such a grant in a state near the time of the transaction.
+    pub(super) fn grants(
+        &self,
+        transaction: &AuthoredTransaction<'_>,
+        allows: impl Fn(&Grant) -> bool,
+    ) -> bool {
+        transaction.author == OPERATOR
+            || self.grants.near(transaction.author.as_str(), transaction.time()).flatten().any(allows)
     }
 }

@@ -1,183 +1,253 @@
 //! What one state of a hardened cluster allows in ledgers other than `_system`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use prost::Message as _;
-use quorate_core::access::{CLUSTER, OPERATOR, Right};
-use quorate_core::authorship::{SignatureError, WriteDigest};
+use quorate_core::access::{ANONYMOUS, CLUSTER, Grant, OPERATOR, Right};
+use quorate_core::authorship::SignedMeta;
+use quorate_core::batch::RootVerifier;
 use quorate_core::entry::{OpKind, Operation};
-use quorate_core::hardening::{
-    AdminKey, AdminMeta, HardeningError, HardeningRecord, SystemView, writes_subject,
-};
+use quorate_core::hardening::{AdminKey, HardeningError, HardeningRecord, SystemView};
 use quorate_core::hash::Hash;
+use quorate_core::login::IssuerRecord;
+use quorate_core::mark::Stamp;
 use quorate_core::name::{ClusterOrigin, LedgerName};
 use quorate_core::position::Micros;
-use quorate_core::seal::Change;
+use quorate_core::seal::{self, Change};
 
-use super::holders::{Holder, RegisteredKeys};
-use crate::signing_keys::AuthoredTransaction;
+use super::holders::{Holder, Registrations};
+use super::logins::{Login, Logins};
+use super::signature;
+use super::violation::Violation;
+use crate::authored::AuthoredTransaction;
 
-/// Why a transaction should not have been committed.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum Violation {
-    #[error("the hardened cluster committed a transaction that it must refuse ({0})")]
-    Rule(#[from] HardeningError),
-    #[error(transparent)]
-    Signature(#[from] SignatureError),
-    #[error("the hardened cluster committed it without a signature, which {0} requires")]
-    Unsigned(String),
-    #[error("it is signed with key {0}, which was not a valid registered key at that time")]
-    Unregistered(Hash),
-    #[error("the system record {0} is withheld, deleted or malformed")]
-    Record(String),
-    #[error("it claims to begin a restored cluster, but {0} has not ended")]
-    FalseRestore(ClusterOrigin),
-}
-
-/// The part of the system records that decides about erasures and signed ledgers.
+/// The part of the system records that decides who must sign what.
 #[derive(Debug, PartialEq)]
 pub(super) struct Powers {
     origin: ClusterOrigin,
     hardening: HardeningRecord,
+    has_access_control: bool,
     administrators: BTreeMap<Hash, Holder>,
+    /// The principals in the rules of each enabled issuer.
+    issuers: BTreeMap<String, BTreeSet<String>>,
+    /// The principals with a credential that is declared unsigned, and when the last of those expires.
+    unsigned: BTreeMap<String, u64>,
+}
+
+/// A transaction, and the histories that all states share.
+pub(super) struct Case<'a> {
+    pub(super) ledger: &'a LedgerName,
+    pub(super) transaction: &'a AuthoredTransaction<'a>,
+    pub(super) registrations: &'a Registrations,
+    pub(super) logins: &'a Logins,
 }
 
 impl Powers {
     /// Returns `None` if the cluster is not hardened.
-    pub(super) fn of(view: &SystemView<'_>) -> Option<Self> {
+    pub(super) fn of(view: &SystemView<'_>, has_access_control: bool) -> Option<Self> {
         let hardening = view.hardening?;
-        let administrator = |key: Hash| {
-            // Expiry is checked later, at the time of each transaction.
-            let principal = view.administrator(&key, Micros::default()).ok()?;
-            Some((key, Holder::new(view, &key, principal)))
+        // Expiry is checked later, at the time of each transaction.
+        let administrator = |key: Hash| match view.administrator(&key, Micros::default()).ok()? {
+            OPERATOR => Some((key, Holder::operator())),
+            _ => Some((key, Holder::registered(view, &key)?)),
         };
         let keys = hardening.keys.iter().map(AdminKey::id).chain([hardening.recovery_key_id()]);
-        let administrators = keys.filter_map(administrator).collect();
-        Some(Self { origin: view.origin.clone(), hardening: hardening.clone(), administrators })
+        let principals =
+            |issuer: &IssuerRecord| issuer.rules.iter().map(|rule| rule.principal.clone()).collect();
+        let issuers: BTreeMap<_, BTreeSet<_>> =
+            view.issuers.iter().map(|(name, issuer)| (name.clone(), principals(issuer))).collect();
+
+        let of_issuers = hardening.unsigned_issuers.iter().filter_map(|name| issuers.get(name)).flatten();
+        let mut unsigned: BTreeMap<_, _> = of_issuers.map(|name| (name.clone(), u64::MAX)).collect();
+        let unsigned_keys = hardening.unsigned_keys.iter().filter_map(|key| Hash::try_from(&**key).ok());
+        for holder in unsigned_keys.filter_map(|key| Holder::registered(view, &key)) {
+            let expires_at = unsigned.entry(holder.principal).or_default();
+            *expires_at = holder.expires_at.max(*expires_at);
+        }
+        Some(Self {
+            origin: view.origin.clone(),
+            hardening: hardening.clone(),
+            has_access_control,
+            administrators: keys.filter_map(administrator).collect(),
+            issuers,
+            unsigned,
+        })
     }
 
-    /// Returns whether the transaction has an administrator's signature. The caller verifies those of signing keys.
-    pub(super) fn check(
-        &self,
-        ledger: &LedgerName,
-        transaction: &AuthoredTransaction<'_>,
-        registered: &RegisteredKeys,
-    ) -> Result<bool, Violation> {
-        let admin_key = self.verify_signature(ledger, transaction)?;
-        if transaction.operations.iter().any(|operation| operation.kind == OpKind::Erase) {
-            self.check_erasure(ledger, transaction, admin_key)?;
-        } else if ledger.is_system() {
+    /// Returns whether the transaction is signed.
+    pub(super) fn check(&self, case: &Case<'_>, roots: &mut RootVerifier) -> Result<bool, Violation> {
+        let Case { ledger, transaction, .. } = *case;
+        if ledger.is_system() && !case.erases() {
             check_audit_record(transaction)?;
-        } else if self.hardening.requires_signatures(ledger) {
-            if let Some(key) = admin_key {
-                self.administrator(key, transaction)?;
-            } else if transaction.meta.signature.is_none() {
-                return Err(HardeningError::SignedLedger { ledger: ledger.to_string() }.into());
+            return Ok(false);
+        }
+        let meta = self.hardening.signed_writes.then(|| SignedMeta::read(transaction.meta)).transpose()?;
+        let batch = meta.as_ref().and_then(|meta| meta.batch.as_ref());
+        let key = signature::verify(&self.origin.ledger(ledger), transaction, batch, roots)?;
+        match key {
+            Some(key) => self.check_signed(case, key)?,
+            None => self.check_unsigned(case)?,
+        }
+        if let Some(SignedMeta { unsigned, .. }) = meta {
+            if key.is_none() {
+                self.check_declared(transaction, unsigned)?;
             }
+            self.check_roles(case, key.is_some() && !unsigned)?;
         }
-        if !ledger.is_system() {
-            self.check_signer(ledger, transaction, admin_key, registered)?;
-        }
-        Ok(admin_key.is_some())
+        Ok(key.is_some())
     }
 
-    /// Checks that a signature is the author's, and that the writes that need one have it and the right to replace.
-    fn check_signer(
-        &self,
-        ledger: &LedgerName,
-        transaction: &AuthoredTransaction<'_>,
-        admin_key: Option<Hash>,
-        registered: &RegisteredKeys,
-    ) -> Result<(), Violation> {
-        let protected = protected_keys(transaction);
-        let key = match (admin_key, protected.first()) {
-            (Some(key), _) => key,
-            (None, None) => return Ok(()),
-            (None, Some(first)) => {
-                let action = format!("changing key \"{}\"", first.escape_ascii());
-                transaction.signer(ledger)?.ok_or(Violation::Unsigned(action))?.key_id()
-            }
+    /// Checks that the key is the author's, and that the author has the roles which count even without access control.
+    fn check_signed(&self, case: &Case<'_>, key: Hash) -> Result<(), Violation> {
+        let Case { ledger, transaction, .. } = *case;
+        // Without signed writes, a signed ledger accepts only signing keys and administrator keys.
+        let is_restricted = !self.hardening.signed_writes
+            && self.hardening.requires_signatures(ledger)
+            && transaction.signer.is_none();
+        let administrator = self.administrators.get(&key);
+        // A key of `operator` has no second holder, even if it is also registered or has a login.
+        if case.erases() || is_restricted || administrator.is_some_and(|it| it.principal == OPERATOR) {
+            administrator.ok_or(HardeningError::NotListed { key })?.check_author(key, transaction)?;
+        } else if !self.has_login(case, &key) {
+            self.check_registered(case, key)?;
+        }
+        for erasure in transaction.operations.iter().filter(|operation| operation.kind == OpKind::Erase) {
+            let allows = |grant: &Grant| {
+                grant.allows(Right::Erase, ledger) && erasure.key.starts_with(&grant.key_prefix)
+            };
+            case.require(allows, || "this erasure".to_owned())?;
+        }
+        for key in case.protected_keys() {
+            case.require(
+                |grant| seal::may_replace(std::slice::from_ref(grant), ledger, key),
+                || changing(key),
+            )?;
+        }
+        Ok(())
+    }
+
+    fn has_login(&self, case: &Case<'_>, key: &Hash) -> bool {
+        let (author, time) = (&case.transaction.author, case.transaction.time());
+        let is_authors = |login: &Login| {
+            self.origin.has_id(&login.cluster)
+                && login.principals.contains(author)
+                && self.issuers.get(&login.issuer).is_some_and(|principals| principals.contains(author))
         };
-        let holders = registered.holders(&key, transaction.leaf.time.get());
-        let mut violation = Violation::Unregistered(key);
-        for holder in self.administrators.get(&key).into_iter().chain(holders) {
-            let checked = holder.check_author(key, transaction);
-            match checked.and_then(|()| holder.check_replaces(ledger, &protected)) {
+        self.hardening.signed_writes
+            && case.registrations.allows_login(key, time)
+            && case.logins.of(key, time).any(is_authors)
+    }
+
+    fn check_registered(&self, case: &Case<'_>, key: Hash) -> Result<(), Violation> {
+        let mut violation = None;
+        for holder in case.registrations.holders(&key, case.transaction.time()) {
+            match holder.check_author(key, case.transaction) {
                 Ok(()) => return Ok(()),
-                Err(error) => violation = error.into(),
+                Err(error) => violation = Some(error.into()),
             }
         }
-        Err(violation)
+        Err(violation.unwrap_or_else(|| match self.hardening.signed_writes {
+            true => Violation::NotAuthors { key, author: case.transaction.shown_author() },
+            false => Violation::Unregistered(key),
+        }))
     }
 
-    fn verify_signature(
-        &self,
-        ledger: &LedgerName,
-        transaction: &AuthoredTransaction<'_>,
-    ) -> Result<Option<Hash>, Violation> {
-        let meta =
-            AdminMeta::decode(transaction.meta_bytes).map_err(|_| SignatureError::Malformed("meta"))?;
-        let Some(signature) = meta.signature else { return Ok(None) };
-        let request = Hash::try_from(&*meta.request).map_err(|_| SignatureError::Malformed("request"))?;
-        let writes: Vec<_> = transaction.operations.iter().map(WriteDigest::of).collect();
-        let subject = writes_subject(&request, transaction.leaf.not_after, &writes);
-        Ok(Some(signature.verify(&self.origin.ledger(ledger), &subject)?))
+    /// Checks that the transaction has none of the writes that need a signature whoever their author is.
+    fn check_unsigned(&self, case: &Case<'_>) -> Result<(), Violation> {
+        if case.erases() {
+            return Err(HardeningError::SignatureRequired { action: "an erasure".to_owned() }.into());
+        }
+        if self.hardening.requires_signatures(case.ledger) {
+            return Err(HardeningError::SignedLedger { ledger: case.ledger.to_string() }.into());
+        }
+        case.protected_keys().next().map_or(Ok(()), |key| Err(Violation::Unsigned(changing(key))))
     }
 
-    fn administrator(
+    /// Checks that the author may write without a signature. The log does not show which of its credentials it used.
+    fn check_declared(
         &self,
-        key: Hash,
         transaction: &AuthoredTransaction<'_>,
-    ) -> Result<&Holder, HardeningError> {
-        let administrator = self.administrators.get(&key).ok_or(HardeningError::NotListed { key })?;
-        administrator.check_author(key, transaction)?;
-        Ok(administrator)
-    }
-
-    fn check_erasure(
-        &self,
-        ledger: &LedgerName,
-        transaction: &AuthoredTransaction<'_>,
-        admin_key: Option<Hash>,
+        is_flagged: bool,
     ) -> Result<(), Violation> {
-        let signing_key = transaction.signer(ledger)?.map(|signer| signer.key_id());
-        let unsigned = || HardeningError::SignatureRequired { action: "an erasure".to_owned() };
-        let key = admin_key.or(signing_key).ok_or_else(unsigned)?;
-        let Holder { principal, grants, .. } = self.administrator(key, transaction)?;
-        let is_granted = |erasure: &Operation| {
-            grants
-                .iter()
-                .any(|grant| grant.allows(Right::Erase, ledger) && erasure.key.starts_with(&grant.key_prefix))
-        };
-        let mut erasures = transaction.operations.iter().filter(|operation| operation.kind == OpKind::Erase);
-        if principal == OPERATOR || erasures.all(is_granted) {
+        if transaction.author == ANONYMOUS {
             return Ok(());
         }
-        Err(HardeningError::NotGranted { principal: principal.clone(), action: "this erasure".to_owned() }
-            .into())
+        if self.unsigned.get(&transaction.author).is_none_or(|expires_at| transaction.time() >= *expires_at) {
+            return Err(Violation::Undeclared(transaction.shown_author()));
+        }
+        if is_flagged { Ok(()) } else { Err(Violation::Concealed(transaction.shown_author())) }
+    }
+
+    /// Checks the author's right to write, and the stamp, which no signature covers.
+    fn check_roles(&self, case: &Case<'_>, is_proven: bool) -> Result<(), Violation> {
+        let Case { ledger, transaction, registrations, .. } = *case;
+        let stamp = transaction.stamp.ok_or(Violation::Unstamped)?;
+        if !self.has_access_control {
+            return Ok(());
+        }
+        for write in transaction.operations.iter().filter(|operation| operation.kind != OpKind::Erase) {
+            let allows = |grant: &Grant| {
+                grant.allows(Right::Write, ledger) && seal::prefix_covers(&grant.key_prefix, &write.key)
+            };
+            case.require(allows, || changing(&write.key))?;
+        }
+        match stamp {
+            Stamp::Ordinary => Ok(()),
+            Stamp::Approver if !is_proven => {
+                Err(Violation::Stamp("an unsigned credential confers no trust".to_owned()))
+            }
+            Stamp::Approver
+                if registrations.grants(transaction, |grant| grant.allows(Right::Approve, ledger)) =>
+            {
+                Ok(())
+            }
+            Stamp::Approver => {
+                Err(Violation::Stamp(format!("{} could not approve", transaction.shown_author())))
+            }
+        }
     }
 }
 
-/// The keys whose writes need a signature whatever the state is. The log does not show attributes, so an auditor cannot tell whether
-/// a put to a sealed key is an amendment.
-fn protected_keys<'a>(transaction: &'a AuthoredTransaction<'_>) -> Vec<&'a [u8]> {
-    let needs_signature = |operation: &&Operation| {
-        let change = match operation.kind {
-            OpKind::Put if operation.expires_at.is_none() => Change::Replace,
-            OpKind::Put | OpKind::Delete => Change::Remove,
-            OpKind::Erase => return false,
+impl Case<'_> {
+    fn erases(&self) -> bool {
+        self.transaction.operations.iter().any(|operation| operation.kind == OpKind::Erase)
+    }
+
+    /// The keys whose writes need a signature whatever the state is. The log does not show attributes, so an auditor cannot tell
+    /// whether a put to a sealed key is an amendment.
+    fn protected_keys(&self) -> impl Iterator<Item = &[u8]> {
+        let needs_signature = |operation: &&Operation| {
+            let change = match operation.kind {
+                OpKind::Put if operation.expires_at.is_none() => Change::Replace,
+                OpKind::Put | OpKind::Delete => Change::Remove,
+                OpKind::Erase => return false,
+            };
+            !self.ledger.is_system() && change.needs_signature(&operation.key, false)
         };
-        change.needs_signature(&operation.key, false)
-    };
-    transaction.operations.iter().filter(needs_signature).map(|operation| &operation.key[..]).collect()
+        self.transaction.operations.iter().filter(needs_signature).map(|operation| &operation.key[..])
+    }
+
+    fn require(
+        &self,
+        allows: impl Fn(&Grant) -> bool,
+        action: impl FnOnce() -> String,
+    ) -> Result<(), HardeningError> {
+        if self.registrations.grants(self.transaction, allows) {
+            return Ok(());
+        }
+        Err(HardeningError::NotGranted { principal: self.transaction.shown_author(), action: action() })
+    }
+}
+
+fn changing(key: &[u8]) -> String {
+    format!("changing key \"{}\"", key.escape_ascii())
 }
 
 /// Nodes add records to the audit trail, but cannot delete them or make them expire.
 fn check_audit_record(transaction: &AuthoredTransaction<'_>) -> Result<(), HardeningError> {
     let adds = |operation: &Operation| operation.kind == OpKind::Put && operation.expires_at.is_none();
-    if transaction.meta.author == CLUSTER && transaction.operations.iter().all(adds) {
+    if transaction.author == CLUSTER && transaction.operations.iter().all(adds) {
         return Ok(());
     }
-    let principal = transaction.meta.author.escape_debug().to_string();
+    let principal = transaction.shown_author();
     Err(HardeningError::NotGranted { principal, action: "changing the audit trail".to_owned() })
 }

@@ -1,5 +1,6 @@
 //! Attestations that a policy requires, and those that count against an artifact under every policy.
 
+use quorate_core::access::Role;
 use quorate_gate::{Enforcement, Rule};
 use quorate_notary::{Artifacts, NotarizeOptions, Retractable, Source};
 use quorate_sigstore::Log;
@@ -56,6 +57,46 @@ async fn an_unsigned_attestation_counts_only_from_a_listed_author() {
     assert_eq!(broken_rules(&gate, "app").await, [Rule::Attestations]);
     fixture.store_as("ci", &attempt(3)).await;
     assert_eq!(broken_rules(&gate, "app").await, []);
+}
+
+#[tokio::test]
+async fn an_author_that_is_declared_unsigned_can_only_refuse() {
+    let fixture = Fixture::new();
+    let report = |result: &str| statement("app", SUMMARY, &json!({"verificationResult": result}));
+    fixture.cluster.declare_unsigned("ci");
+    fixture.notarize_as("ci", "app").await;
+    fixture.store_as("ci", &report("PASSED")).await;
+    let attested = fixture.gate(&format!("[[attestations]]\ntype = '{SUMMARY}'\nauthors = ['ci', 'qa']"));
+    let approved = fixture.gate("[approvals]\nauthors = ['ci', 'qa']");
+    for (gate, rule) in [(&attested, Rule::Attestations), (&approved, Rule::Approvals)] {
+        let decision = decide(gate, "app").await;
+        assert_eq!(rules(&decision), [rule]);
+        assert!(decision.refusals[0].reason.contains("ci wrote without a signature"), "{decision:?}");
+    }
+
+    fixture.notarize_as("qa", "app").await;
+    fixture
+        .store_as("qa", &statement("app", SUMMARY, &json!({"verificationResult": "PASSED", "run": 2})))
+        .await;
+    assert_eq!(broken_rules(&attested, "app").await, []);
+    assert_eq!(broken_rules(&approved, "app").await, []);
+    fixture.store_as("ci", &report("FAILED")).await;
+    assert_eq!(broken_rules(&attested, "app").await, [Rule::Attestations]);
+}
+
+#[tokio::test]
+async fn anonymous_counts_as_an_author_only_where_it_may_approve() {
+    for (has_access_control, expected) in [(false, &[][..]), (true, &[Rule::Attestations])] {
+        let fixture = Fixture::new();
+        fixture.notarize("app").await;
+        if has_access_control {
+            fixture.cluster.grant("anonymous", Role::Writer);
+            fixture.cluster.close();
+        }
+        fixture.attest("app", PROVENANCE, json!({})).await;
+        let gate = fixture.gate(&format!("{NEEDS_PROVENANCE}\nauthors = ['anonymous']"));
+        assert_eq!(broken_rules(&gate, "app").await, expected);
+    }
 }
 
 #[tokio::test]

@@ -81,6 +81,28 @@ async fn a_stored_url_that_lost_its_epoch_does_not_refuse_a_fixed_package() {
 }
 
 #[tokio::test]
+async fn a_stored_url_with_an_epoch_takes_no_artifact_out_of_a_range() {
+    let (url, with_epoch) = ("pkg:deb/debian/x@1.0", "pkg:deb/debian/x@1.0?epoch=99");
+    for is_alias in [true, false] {
+        let fixture = Fixture::new().await;
+        let digest = "ab".repeat(32);
+        fixture.write("x.json", &sbom(url, &digest));
+        fixture.notarize("sbom://x.json").await;
+        fixture.untrust("pkg:deb/debian/x@<2.0").await;
+        if is_alias {
+            let entry = format!(r#"{{"refers_to":[],"known_as":["{with_epoch}"]}}"#);
+            fixture.commit(Transaction::new().put(format!("notary/digest/{digest}"), entry)).await;
+        } else {
+            fixture.write("epoch.json", &sbom(with_epoch, &digest));
+            fixture.notarize("sbom://epoch.json").await;
+        }
+        for name in ["sbom://x.json", &format!("hash:{digest}")] {
+            assert_eq!(fixture.verdicts(name).await, [Verdict::Untrusted], "{name} {is_alias}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn an_exception_reaches_neither_another_artifact_nor_a_component_that_claims_the_digest() {
     let fixture = Fixture::new().await;
     fixture.write("exempt", "exempt");

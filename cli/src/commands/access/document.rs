@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use quorate_admin::access::{KeyState, grants_of, must_sign};
 use quorate_client::{Access, Credential, Micros};
 use quorate_core::access::{self, ANONYMOUS, OPERATOR};
+use quorate_core::hardening::HardeningRecord;
 use quorate_time::clock;
 use serde::Serialize;
 
@@ -20,6 +21,9 @@ pub(super) struct Document {
     principals: Vec<Principal>,
     /// The key IDs of revoked operator certificates.
     revoked_operator_keys: Vec<String>,
+    /// False until the upgrade step is taken.
+    signed_writes: bool,
+    unsigned_issuers: Vec<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -46,14 +50,23 @@ struct Key {
     expires_at: Option<String>,
     note: String,
     signs: bool,
+    /// Whether the key, or the issuer of a login, is declared unsigned.
+    unsigned: bool,
 }
 
 impl Document {
-    pub(super) fn of(access: &Access) -> Self {
+    pub(super) fn of(access: &Access, hardening: &HardeningRecord) -> Self {
         let with_grants = access.principals.iter().map(|principal| &principal.name);
         let names: BTreeSet<&String> =
             with_grants.chain(access.credentials.iter().map(|key| &key.principal)).collect();
         let now = clock::now();
+        let is_unsigned = |key: &Credential| {
+            let is_declared = match key.issuer.as_str() {
+                "" => hardening.unsigned_keys.contains(&key.id),
+                issuer => hardening.is_unsigned_issuer(issuer),
+            };
+            is_declared && !must_sign(access, &key.principal)
+        };
         let principal = |name: &String| Principal {
             name: name.clone(),
             grants: grants_of(access, name).iter().map(Grant::of).collect(),
@@ -61,7 +74,7 @@ impl Document {
                 .credentials
                 .iter()
                 .filter(|key| key.principal == *name)
-                .map(|key| Key::of(key, now))
+                .map(|key| Key::of(key, is_unsigned(key), now))
                 .collect(),
             must_sign: must_sign(access, name),
         };
@@ -69,6 +82,8 @@ impl Document {
             closed: access.closed,
             principals: names.into_iter().map(principal).collect(),
             revoked_operator_keys: access.revoked_keys.iter().map(hex::encode).collect(),
+            signed_writes: hardening.signed_writes,
+            unsigned_issuers: hardening.unsigned_issuers.clone(),
         }
     }
 }
@@ -93,14 +108,21 @@ impl Grant {
 }
 
 impl Key {
-    fn of(key: &Credential, now: Micros) -> Self {
+    fn of(key: &Credential, unsigned: bool, now: Micros) -> Self {
         let state = match KeyState::of(key, now) {
             KeyState::Valid => "valid",
             KeyState::Expired => "expired",
             KeyState::Revoked => "revoked",
         };
         let expires_at = (key.expires_at != 0).then(|| time::rfc3339(Micros::new(key.expires_at)));
-        Self { key_id: hex::encode(&key.id), state, expires_at, note: key.note.clone(), signs: key.signs }
+        Self {
+            key_id: hex::encode(&key.id),
+            state,
+            expires_at,
+            note: key.note.clone(),
+            signs: key.signs,
+            unsigned,
+        }
     }
 }
 
@@ -126,7 +148,12 @@ pub(super) fn table(document: &Document) -> String {
         for key in known {
             let id = key.key_id.get(..ID_DIGITS).unwrap_or(&key.key_id);
             let until = key.expires_at.as_deref().unwrap_or("-");
-            let state = format!("{}{}", key.state, if key.signs { ", signs" } else { "" });
+            let kind = match key {
+                Key { signs: true, .. } => ", signs",
+                Key { unsigned: true, .. } => ", unsigned",
+                Key { .. } => "",
+            };
+            let state = format!("{}{kind}", key.state);
             keys.row([id, name, &state, until, &key.note]);
         }
     }
@@ -139,10 +166,16 @@ pub(super) fn table(document: &Document) -> String {
             "access control disabled: any client that can reach the cluster can read and write every ledger"
         }
     };
+    let signatures = match (document.signed_writes, document.unsigned_issuers.join(", ")) {
+        (false, _) => "writes need no signature yet (`quorate hardening enable` requires it)\n".to_owned(),
+        (true, issuers) if issuers.is_empty() => String::new(),
+        (true, issuers) => format!("unsigned issuers, whose callers cannot confer trust: {issuers}\n"),
+    };
     let keys = keys.to_string();
     let gap = if keys.is_empty() { "" } else { "\n" };
     text::lines(&format!(
-        "{mode}\n\n{grants}{gap}{keys}\n{OPERATOR} is any holder of an operator certificate, and {ANONYMOUS} is any client\n"
+        "{mode}\n\n{grants}{gap}{keys}\n{OPERATOR} is any holder of an operator certificate, and {ANONYMOUS} is any client\n\
+         {signatures}"
     ))
 }
 
@@ -178,14 +211,14 @@ mod tests {
     fn the_document_keeps_its_form() {
         let id = "ab".repeat(32);
         let expected = format!(
-            r#"{{"schema": 1,"kind": "access","closed": true,"principals": [{{"name": "ci","grants": [{{"role": "writer","ledger": "builds","key_prefix": {{"utf8": "app/"}}}},{{"role": "operator","ledger": null,"key_prefix": null}}],"keys": [],"must_sign": false}},{{"name": "old","grants": [],"keys": [{{"key_id": "{id}","state": "expired","expires_at": "1970-01-01T00:00:01.000000Z","note": "laptop","signs": false}}],"must_sign": false}}],"revoked_operator_keys": []}}"#
+            r#"{{"schema": 1,"kind": "access","closed": true,"principals": [{{"name": "ci","grants": [{{"role": "writer","ledger": "builds","key_prefix": {{"utf8": "app/"}}}},{{"role": "operator","ledger": null,"key_prefix": null}}],"keys": [],"must_sign": false}},{{"name": "old","grants": [],"keys": [{{"key_id": "{id}","state": "expired","expires_at": "1970-01-01T00:00:01.000000Z","note": "laptop","signs": false,"unsigned": false}}],"must_sign": false}}],"revoked_operator_keys": [],"signed_writes": false,"unsigned_issuers": []}}"#
         );
-        assert_eq!(compact("access", &Document::of(&access())), expected);
+        assert_eq!(compact("access", &Document::of(&access(), &HardeningRecord::default())), expected);
     }
 
     #[test]
     fn people_see_who_may_do_what() {
-        let text = table(&Document::of(&access()));
+        let text = table(&Document::of(&access(), &HardeningRecord::default()));
         for line in [
             "access control enabled: only known principals",
             "ci    writer on ledger builds, keys app/*",

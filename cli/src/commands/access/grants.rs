@@ -152,7 +152,7 @@ pub(super) async fn revoke(
     let after = admin::revoke(&session.client, name, &what).await?;
     if admin::must_sign(&before, name) && !admin::must_sign(&after, name) && !args.what.all {
         session.output.warn(&format!(
-            "that was the last signing key of {name}, so its other keys and logins can now write unsigned transactions: \
+            "that was the last signing key of {name}, so its other keys and logins can now write again: \
              `quorate access key {name} --sign` creates the next one"
         ));
     }

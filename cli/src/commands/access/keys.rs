@@ -17,7 +17,7 @@ use quorate_time::clock;
 use serde::Serialize;
 
 use super::builders::warn_of_unrestricted_builders;
-use super::unlisted;
+use super::{unlisted, unsigned};
 use crate::args::{Global, IfNotExists, parse_nonzero_duration};
 use crate::error::{CliError, Exit};
 use crate::output::time;
@@ -38,13 +38,16 @@ pub(super) struct KeyArgs {
     /// Register the public key of this certificate (PEM), regardless of its issuer, instead of creating an API key
     #[arg(long, value_name = "FILE", conflicts_with = "out")]
     certificate: Option<PathBuf>,
-    /// Create a signing key, which signs every transaction; the principal can then no longer write unsigned transactions [default:
-    /// if the principal already signs]
+    /// Create a signing key, whose signatures name the principal; its other keys and logins can then no longer write [default: if
+    /// the principal already has one]
     #[arg(long)]
     sign: bool,
     /// Create an ordinary key for a principal that signs; it cannot write while a signing key is valid
     #[arg(long, conflicts_with = "sign")]
     no_sign: bool,
+    /// Declare the key unsigned, for an application or a key type that cannot sign; it can write, but cannot confer trust
+    #[arg(long, conflicts_with = "sign")]
+    unsigned: bool,
     #[command(flatten)]
     if_not_exists: IfNotExists,
 }
@@ -97,6 +100,10 @@ pub(super) async fn add(
     {
         session.output.result("api_key", &Document::of(&credential, args, None), Document::line)?;
         IfNotExists::report_unchanged(session.output, format_args!("this key of {name}"));
+        // The declaration is a second transaction, which an interrupted run may not have made.
+        if args.unsigned {
+            unsigned::declare(session, &credential).await?;
+        }
         return Ok(Exit::Done);
     }
     if let Some(path) = &args.out {
@@ -104,6 +111,12 @@ pub(super) async fn add(
     }
     let before = session.client.list_access().await?;
     let signs = args.sign || (!args.no_sign && grant.is_none() && next_key_signs(&before, name));
+    if args.unsigned && (signs || must_sign(&before, name)) {
+        return Err(CliError::usage(
+            format!("--unsigned: {name} writes only with a signing key"),
+            "give the application a principal of its own, or revoke the signing keys and add --no-sign",
+        ));
+    }
     let certificate = args.certificate.as_deref().map(|path| usable_key_in(path, name, signs)).transpose()?;
     let (public_key, secret) = match &certificate {
         Some(certificate) => (certificate.public_key.clone(), None),
@@ -124,6 +137,10 @@ pub(super) async fn add(
         mention_expiry(session, ends, expires_at);
     }
     let exit = tell(session, args, &credential, secret.as_ref())?;
+    match args.unsigned {
+        true => unsigned::declare(session, &credential).await?,
+        false => unsigned::warn_if_it_cannot_sign(session, &credential).await,
+    }
     unlisted::warn(session, &after, name).await;
     warn_of_unrestricted_builders(session, &after, name);
     Ok(exit)

@@ -135,18 +135,14 @@ impl Continued {
     pub(crate) fn text(&self, steps: &str) -> String {
         let Self { out, lineage_kind, cluster, previous, lineage, ledgers, .. } = self;
         let ledgers = ledgers.len();
-        let hardening = if self.recovery.is_some() {
-            "The history is hardened, so the signed ledgers stay the same. The new operator certificate and the new recovery key \
-             replace all earlier administrator keys.\n"
-        } else {
-            ""
-        };
         format!(
             "{lineage_kind} in {out}: the cluster {cluster} continues {previous} ({ledgers} ledgers), as recorded in _system \
              under lineage/{lineage}\n\n{steps}\nClients of {previous} do not trust it until they are given the policies \
              and authority.crt in {out}/client.\n\nPrincipals keep their roles and their duty to sign, but no key of {previous} is \
              valid here: create new ones with `quorate access key NAME`. Its issuers (identity providers and CAs) are disabled: \
-             review them with `quorate access issuer list`, then run `quorate access issuer enable NAME`.\n{hardening}\n\
+             review them with `quorate access issuer list`, then run `quorate access issuer enable NAME`.\nThe cluster is \
+             hardened, and every credential must sign its writes. The new operator certificate and the new recovery key are its only \
+             administrator keys.\n\n\
              Untrusts, erasures and revocations that {previous} made later are lost. Reapply them with `quorate backup reconcile`, \
              then run `quorate backup accept`. Until then, gates may refuse everything (docs/operations/restore.md).\n"
         )

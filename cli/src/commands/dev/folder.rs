@@ -12,7 +12,8 @@ use quorate_client::files::create_directory;
 use quorate_config::NodeConfig;
 use quorate_config::cluster::{Cluster, SettingsFile};
 use quorate_config::provision::{
-    CLUSTER_FILE, CONFIG_FILE, NodePlan, OPERATOR, Plan, RECOVERY, provision, provision_hardened,
+    CLUSTER_FILE, CONFIG_FILE, DEVELOPMENT_NAME, NodePlan, OPERATOR, Plan, RECOVERY, provision,
+    provision_unhardened,
 };
 use quorate_time::clock;
 
@@ -22,7 +23,6 @@ use super::ports::{Claims, NodePorts};
 use crate::error::CliError;
 
 /// Name of the clusters made here.
-const CLUSTER_NAME: &str = "localhost/dev";
 /// Present in every folder that belongs to `quorate dev`, and locked while it runs.
 const LOCK: &str = "dev.lock";
 /// Where files are before they are complete.
@@ -147,7 +147,7 @@ impl Folder {
         }
         let ports = self.ports.choose(new.base_port, count)?;
         let plan = Plan {
-            name: CLUSTER_NAME.to_owned(),
+            name: DEVELOPMENT_NAME.to_owned(),
             nodes: (1..).zip(ports).map(|(id, ports)| node_plan(id, ports)).collect(),
             data_dir: "data".into(),
             settings: SettingsFile::default(),
@@ -155,7 +155,7 @@ impl Folder {
             open: true,
         };
         let making = self.path.join(MAKING);
-        let provision = if new.hardened { provision_hardened } else { provision };
+        let provision = if new.hardened { provision } else { provision_unhardened };
         provision(&plan, &making, clock::now()).map_err(CliError::other)?;
         let entries = fs::read_dir(&making).map_err(CliError::io("list", &making))?;
         for entry in entries {

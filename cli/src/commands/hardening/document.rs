@@ -1,11 +1,11 @@
 //! The JSON output `hardening`, and its table.
 
-use quorate_admin::hardening::unlisted_keys;
+use quorate_admin::hardening::{unlisted_keys, valid_keys};
 use quorate_client::Micros;
 use quorate_core::hardening::{AdminKey, SystemRecords};
 use serde::Serialize;
 
-use crate::output::Table;
+use crate::output::{Table, text};
 
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Document {
@@ -14,6 +14,16 @@ pub(super) struct Document {
     keys: Vec<Key>,
     recovery_key_id: Option<String>,
     signed_ledgers: Vec<String>,
+    /// False until the upgrade step is taken.
+    signed_writes: bool,
+    unsigned_keys: Vec<UnsignedKey>,
+    unsigned_issuers: Vec<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct UnsignedKey {
+    key_id: String,
+    principal: String,
 }
 
 #[derive(Debug, Serialize)]
@@ -45,6 +55,12 @@ impl Document {
             keys: listed.chain(unlisted.iter().map(|key| shown(key, "unlisted"))).collect(),
             recovery_key_id: Some(hardening.recovery_key_id().to_string()),
             signed_ledgers: hardening.signed_ledgers.clone(),
+            signed_writes: hardening.signed_writes,
+            unsigned_keys: valid_keys(view, now)
+                .filter(|key| hardening.is_unsigned_key(&key.id()))
+                .map(|key| UnsignedKey { key_id: key.id().to_string(), principal: key.principal.clone() })
+                .collect(),
+            unsigned_issuers: hardening.unsigned_issuers.clone(),
         }
     }
 }
@@ -63,7 +79,23 @@ pub(super) fn table(document: &Document) -> String {
     } else {
         document.signed_ledgers.join(", ")
     };
-    format!("{keys}this cluster is hardened; ledgers that accept only signed writes: {ledgers}\n")
+    format!(
+        "{keys}this cluster is hardened; ledgers that accept only signed writes: {ledgers}\n{}",
+        writers(document)
+    )
+}
+
+fn writers(document: &Document) -> String {
+    if !document.signed_writes {
+        return "other writes need no signature yet (`quorate hardening enable` requires it)\n".to_owned();
+    }
+    let keys = document.unsigned_keys.iter().map(|key| format!("key {} of {}", key.key_id, key.principal));
+    let issuers = document.unsigned_issuers.iter().map(|name| format!("issuer {name}"));
+    let lines: String = keys.chain(issuers).map(|entry| format!("\n  {}", text::line(&entry))).collect();
+    format!(
+        "every credential must sign its writes; declared unsigned, and unable to confer trust:{}\n",
+        if lines.is_empty() { " none" } else { &lines }
+    )
 }
 
 #[cfg(test)]
@@ -79,11 +111,15 @@ mod tests {
             keys: vec![Key { key_id: "ab".into(), principal: "operator".into(), state: "valid" }],
             recovery_key_id: some("cd"),
             signed_ledgers: vec!["builds".into()],
+            signed_writes: true,
+            unsigned_keys: vec![UnsignedKey { key_id: "ef".into(), principal: "app".into() }],
+            unsigned_issuers: vec!["corp".into()],
         };
         let expected = concat!(
             r#"{"schema": 1,"kind": "hardening","hardened": true,"changed": false,"#,
             r#""keys": [{"key_id": "ab","principal": "operator","state": "valid"}],"#,
-            r#""recovery_key_id": "cd","signed_ledgers": ["builds"]}"#
+            r#""recovery_key_id": "cd","signed_ledgers": ["builds"],"signed_writes": true,"#,
+            r#""unsigned_keys": [{"key_id": "ef","principal": "app"}],"unsigned_issuers": ["corp"]}"#
         );
         assert_eq!(compact("hardening", &document), expected);
     }

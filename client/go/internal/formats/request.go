@@ -1,10 +1,6 @@
 package formats
 
-import (
-	"bytes"
-	"encoding/hex"
-	"fmt"
-)
+import "bytes"
 
 // Precondition is a precondition as a signed request covers it (1.8).
 type Precondition struct {
@@ -22,7 +18,7 @@ const (
 	NotModifiedAfter = 5
 )
 
-// Request is what the holder of a signing key signs (1.8).
+// Request is what an author signs. Only the signature of a signing key covers Author (1.8).
 type Request struct {
 	Origin, Author string
 	IdempotencyKey []byte
@@ -32,18 +28,25 @@ type Request struct {
 	Preconditions []Precondition
 }
 
-// Message returns the bytes to sign.
+// Message returns the bytes that a signing key signs.
 func (r *Request) Message() []byte {
+	return signedMessage(r.Origin, r.Author, RequestID(r.Author, r.IdempotencyKey), r.NotAfter, r.preconditionsDigest(), r.writeDigests())
+}
+
+func (r *Request) preconditionsDigest() Hash {
 	preconditions := []byte{8}
 	for _, p := range r.Preconditions {
 		key := hash([]byte(p.Key))
 		preconditions = append(be.AppendUint64(append(preconditions, p.Condition), p.Number), key[:]...)
 	}
-	var writes []byte
+	return hash(preconditions)
+}
+
+func (r *Request) writeDigests() (writes []byte) {
 	for i := range r.Writes {
 		writes = append(writes, r.Writes[i].signedDigest()...)
 	}
-	return signedMessage(r.Origin, r.Author, RequestID(r.Author, r.IdempotencyKey), r.NotAfter, hash(preconditions), writes)
+	return writes
 }
 
 func signedMessage(origin, author string, request Hash, notAfter uint64, preconditions Hash, writes []byte) []byte {
@@ -61,36 +64,4 @@ func (o *Operation) signedDigest() []byte {
 	}
 	digest := hash([]byte{7, o.Kind}, be.AppendUint64(nil, number), o.ValueDigest[:], []byte(o.Key))
 	return digest[:]
-}
-
-// ed25519KeyInfo precedes an Ed25519 public key in the DER of a SubjectPublicKeyInfo.
-var ed25519KeyInfo = []byte{0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00}
-
-// Signer verifies the author's signature on a transaction of this ledger, and returns the ID of the signing key. The ID is empty if
-// the transaction is not signed.
-func (t *Transaction) Signer(ledger string) (string, error) {
-	if len(t.signature) == 0 {
-		return "", nil
-	}
-	forged := fmt.Errorf("transaction %d has an invalid signature of its author", t.Index)
-	fields, err := decode(t.signature, bytesField, bytesField, bytesField, bytesField, bytesField)
-	if err != nil {
-		return "", forged
-	}
-	origin, preconditions, writes, public := string(fields[1].bytes), fields[2].bytes, fields[3].bytes, fields[4].bytes
-	const size = len(Hash{})
-	if _, name := SplitOrigin(origin); name != ledger || len(preconditions) != size || len(writes) != size*int(t.OpCount) {
-		return "", forged
-	}
-	for i := range t.Operations {
-		if !bytes.HasPrefix(writes[size*int(t.proof.Operations[i].Position):], t.Operations[i].signedDigest()) {
-			return "", forged
-		}
-	}
-	message := signedMessage(origin, t.Author, t.RequestID, t.NotAfter, Hash(preconditions), writes)
-	if !isStrictPoint(public) || !verifyStrictly(public, message, fields[5].bytes) {
-		return "", forged
-	}
-	id := hash(ed25519KeyInfo, public)
-	return hex.EncodeToString(id[:]), nil
 }

@@ -2,10 +2,6 @@ package formats
 
 import (
 	"bytes"
-	"crypto/ecdsa"
-	"crypto/ed25519"
-	"crypto/elliptic"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"slices"
@@ -62,17 +58,5 @@ func (m *Membership) isApproved(next []Member, approval []byte) bool {
 	message := slices.Concat([]byte("quorate-admin/v1\n"), originHash[:], be.AppendUint64(nil, fields[2].number), subject[:])
 	publicKey := fields[4].bytes
 	return bytes.Equal(fields[1].bytes, origin) && bytes.Equal(fields[3].bytes, subject[:]) &&
-		slices.Contains(m.original.administrators, hash(publicKey)) && verifyAdministrator(publicKey, message, fields[5].bytes)
-}
-
-func verifyAdministrator(publicKey, message, signature []byte) bool {
-	parsed, _ := x509.ParsePKIXPublicKey(publicKey)
-	switch key := parsed.(type) {
-	case ed25519.PublicKey:
-		return isStrictPoint(key) && verifyStrictly(key, message, signature)
-	case *ecdsa.PublicKey:
-		digest := hash(message)
-		return key != nil && key.Curve == elliptic.P256() && ecdsa.VerifyASN1(key, digest[:], signature)
-	}
-	return false
+		slices.Contains(m.original.administrators, hash(publicKey)) && verifyClient(publicKey, message, fields[5].bytes)
 }

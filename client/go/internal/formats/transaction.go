@@ -32,9 +32,11 @@ type Transaction struct {
 	Operations []Write
 	// Author is empty if the metadata was not revealed.
 	Author string
+	// IsDeclaredUnsigned reports that the author's credential was exempt from signing.
+	IsDeclaredUnsigned bool
 
-	proof     *TransactionProof
-	signature []byte
+	proof                     *TransactionProof
+	signature, batchSignature []byte
 }
 
 // Verify checks the transaction and its inclusion in a tree.
@@ -110,8 +112,10 @@ func (t *Transaction) openMeta() error {
 		return errors.New("its metadata does not match its leaf")
 	}
 	// Metadata that cannot be decoded is still what the log holds. It has no author.
-	if fields, err := decode(meta, bytesField, bytesField); err == nil && len(fields[1].bytes) <= 255 && utf8.Valid(fields[1].bytes) {
-		t.Author, t.signature = string(fields[1].bytes), fields[2].bytes
+	fields, err := decode(meta, bytesField, bytesField, ignoredField, ignoredField, ignoredField, ignoredField, bytesField, numberField)
+	if err == nil && len(fields[1].bytes) <= 255 && utf8.Valid(fields[1].bytes) {
+		t.Author, t.IsDeclaredUnsigned = string(fields[1].bytes), fields[8].number != 0
+		t.signature, t.batchSignature = fields[2].bytes, fields[7].bytes
 	}
 	return nil
 }

@@ -17,6 +17,8 @@ const (
 	numberField fieldType = iota
 	bytesField
 	repeatedField
+	// ignoredField is skipped like an unknown field.
+	ignoredField
 )
 
 type field struct {
@@ -47,7 +49,7 @@ func decode(message []byte, types ...fieldType) ([]field, error) {
 		_, _, tagSize := protowire.ConsumeTag(message)
 		value := message[tagSize:size]
 		message = message[size:]
-		if int(number) > len(types) {
+		if int(number) > len(types) || types[number-1] == ignoredField {
 			continue
 		}
 		switch f, want := &fields[number], types[number-1]; {

@@ -12,6 +12,8 @@ import (
 type Credentials struct {
 	// Key is nil unless the identity is an API key.
 	Key *apikey.Key
+	// Signer is nil unless the identity can sign writes.
+	Signer *Signer
 
 	roots       *x509.CertPool
 	certificate *tls.Certificate
@@ -53,7 +55,7 @@ func (c *Credentials) setAPIKey(texts []string) error {
 	}
 	certificate, err := key.Certificate()
 	if err == nil {
-		c.Key, c.certificate = key, certificate
+		c.Key, c.certificate, c.Signer = key, certificate, newSigner(certificate)
 	}
 	return err
 }
@@ -61,7 +63,7 @@ func (c *Credentials) setAPIKey(texts []string) error {
 func (c *Credentials) setKeyPair(texts []string) error {
 	pair, err := tls.X509KeyPair([]byte(texts[0]), []byte(texts[1]))
 	if err == nil {
-		c.certificate = &pair
+		c.certificate, c.Signer = &pair, newSigner(&pair)
 	}
 	return err
 }

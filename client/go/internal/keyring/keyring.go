@@ -47,7 +47,7 @@ type part struct {
 
 // New parses the credentials.
 func New(config Config) (*Keyring, error) {
-	k, first := &Keyring{logger: config.Logger}, &Credentials{certificate: config.Certificate}
+	k, first := &Keyring{logger: config.Logger}, &Credentials{certificate: config.Certificate, Signer: newSigner(config.Certificate)}
 	for _, p := range []struct {
 		source *Source
 		name   string

@@ -317,8 +317,8 @@ spec:
               hardened:
                 default: false
                 description: |-
-                  Makes members require an administrator's signature on every administrative change. This cannot be undone. Once the cluster
-                  is ready, move the recovery key in the Secret CLUSTER-recovery offline.
+                  New clusters are always hardened. For a cluster of release 0.3.0 or earlier, true makes members require an administrator's
+                  signature on every administrative change. This cannot be undone. Move the Secret CLUSTER-recovery offline afterwards.
                 type: boolean
                 x-kubernetes-validations:
                 - message: "hardening cannot be undone: keep it set to true"
@@ -654,6 +654,15 @@ spec:
                 - from
                 - policyConfigMap
                 type: object
+              signedWrites:
+                default: false
+                description: |-
+                  New clusters always require signed writes. For a cluster of release 0.3.0 or earlier, true takes the upgrade step: it hardens
+                  the cluster, and members refuse unsigned writes. This cannot be undone. Upgrade the members and clients first.
+                type: boolean
+                x-kubernetes-validations:
+                - message: "signed writes cannot be undone: keep it set to true"
+                  rule: self || !oldSelf
               storage:
                 description: The volume of each member. It holds the data and the member's signing keys.
                 properties:

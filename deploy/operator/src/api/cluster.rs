@@ -92,13 +92,20 @@ pub(crate) struct ClusterSpec {
     /// Who may do what. Names that were added with `quorate access` are left alone.
     #[serde(default)]
     pub(crate) access: Access,
-    /// Makes members require an administrator's signature on every administrative change. This cannot be undone. Once the cluster
-    /// is ready, move the recovery key in the Secret CLUSTER-recovery offline.
+    /// New clusters are always hardened. For a cluster of release 0.3.0 or earlier, true makes members require an administrator's
+    /// signature on every administrative change. This cannot be undone. Move the Secret CLUSTER-recovery offline afterwards.
     #[serde(default)]
     #[schemars(extend("x-kubernetes-validations" = [
         {"rule": "self || !oldSelf", "message": "hardening cannot be undone: keep it set to true"},
     ]))]
     pub(crate) hardened: bool,
+    /// New clusters always require signed writes. For a cluster of release 0.3.0 or earlier, true takes the upgrade step: it hardens
+    /// the cluster, and members refuse unsigned writes. This cannot be undone. Upgrade the members and clients first.
+    #[serde(default)]
+    #[schemars(extend("x-kubernetes-validations" = [
+        {"rule": "self || !oldSelf", "message": "signed writes cannot be undone: keep it set to true"},
+    ]))]
+    pub(crate) signed_writes: bool,
     /// Ledgers to create besides `default`. A ledger that is taken off the list stays.
     #[serde(default)]
     #[schemars(inner(pattern(r"^[a-z0-9][a-z0-9._-]{0,63}$")), extend("x-kubernetes-list-type" = "set"))]

@@ -17,6 +17,9 @@ use crate::objects::names::{FOUNDER, MEMBER, member_of};
 use crate::plan::state::Phase;
 use crate::pod_status;
 
+/// The entry of the ConfigMap which says that the cluster was created hardened.
+const HARDENED: &str = "hardened";
+
 /// What never changes about a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Identity {
@@ -24,6 +27,8 @@ pub(super) struct Identity {
     pub(super) id: String,
     /// Those of `default` and `_system`, with the founder as the only cosigner.
     pub(super) policies: [String; 2],
+    /// False for a cluster that an earlier release created, even if it has been hardened since.
+    pub(super) was_created_hardened: bool,
 }
 
 impl Identity {
@@ -39,27 +44,33 @@ impl Identity {
             "the ConfigMap {name} is of an earlier cluster with the origin {origin}: create the QuorateCluster with that \
              origin to continue it, or under another name"
         );
-        Ok(Some(Self { id: field("id")?, policies: [field("default.policy")?, field("_system.policy")?] }))
+        Ok(Some(Self {
+            id: field("id")?,
+            policies: [field("default.policy")?, field("_system.policy")?],
+            was_created_hardened: data.contains_key(HARDENED),
+        }))
     }
 
     /// Reads what `found.sh` reports.
     fn parse(report: &str) -> Option<Self> {
-        let [id, default, system] = report.split("\n---\n").collect::<Vec<_>>().try_into().ok()?;
+        let [settings, default, system] = report.split("\n---\n").collect::<Vec<_>>().try_into().ok()?;
         let policies = [format!("{default}\n"), system.to_owned()];
         let are_whole = policies.iter().all(|policy| Policy::parse(policy).is_ok());
-        are_whole.then_some(Self { id: id.split('"').nth(1)?.to_owned(), policies })
+        let was_created_hardened = settings.lines().any(|line| line == "[hardening]");
+        are_whole.then_some(Self {
+            id: settings.split('"').nth(1)?.to_owned(),
+            policies,
+            was_created_hardened,
+        })
     }
 }
 
-/// The public recovery key for a restored cluster. That key then lists the operator certificate, which needs the cluster's id and so
+/// The public recovery key for a new cluster. That key then lists the operator certificate, which needs the cluster's id and so
 /// cannot be issued earlier.
-async fn recovery_key(kube: &Kubernetes, cluster: &QuorateCluster) -> Result<Option<Vec<u8>>> {
-    if !cluster.spec.hardened || cluster.spec.restore.is_none() {
-        return Ok(None);
-    }
-    let recovery =
-        pair(&recovery::provide(kube, cluster).await?).context("a restore needs the private recovery key")?;
-    public_key(&recovery.certificate).map(Some)
+async fn recovery_key(kube: &Kubernetes, cluster: &QuorateCluster) -> Result<Vec<u8>> {
+    let recovery = pair(&recovery::provide(kube, cluster).await?)
+        .context("a new cluster needs the private recovery key until it is ready")?;
+    public_key(&recovery.certificate)
 }
 
 /// Takes the next step of founding, and says how far it is.
@@ -74,7 +85,7 @@ pub(super) async fn advance(kube: &Kubernetes, cluster: &QuorateCluster) -> Resu
         kube.create(&member::volume(cluster, FOUNDER)).await?;
     }
     let name = cluster.child("founder");
-    let wanted = member::founder(cluster, recovery_key(kube, cluster).await?.as_deref());
+    let wanted = member::founder(cluster, &recovery_key(kube, cluster).await?);
     let waiting = format!("waiting for the Pod {name}");
     let Some(pod) = kube.get::<Pod>(&name).await? else {
         kube.create(&wanted).await?;
@@ -84,7 +95,7 @@ pub(super) async fn advance(kube: &Kubernetes, cluster: &QuorateCluster) -> Resu
         // A Pod of an earlier QuorateCluster with this name may report on a volume that is gone.
         _ if !is_made_from(&pod, &wanted) => kube.delete(&json!(pod)).await?,
         Some(report) => {
-            let Identity { id, policies: [default, system] } = Identity::parse(report)
+            let Identity { id, policies: [default, system], was_created_hardened } = Identity::parse(report)
                 .with_context(|| format!("the Pod {name} reported no cluster: {report}"))?;
             ensure!(
                 default.contains(&format!("log {}/", cluster.spec.origin)),
@@ -92,6 +103,9 @@ pub(super) async fn advance(kube: &Kubernetes, cluster: &QuorateCluster) -> Resu
                 cluster.child(FOUNDER)
             );
             let mut data = json!({"id": id, "origin": cluster.spec.origin, "default.policy": default, "_system.policy": system});
+            if was_created_hardened {
+                data[HARDENED] = "true".into();
+            }
             if cluster.spec.pods.security_context.is_some_and(|ids| ids.run_as_user.is_none()) {
                 data[ASSIGNED_USER] = "true".into();
             }

@@ -1,13 +1,15 @@
-//! Hardens a cluster, and keeps the keys in its Secrets on the list of administrator keys.
+//! Keeps the keys in a cluster's Secrets on the list of administrator keys. A cluster of an earlier release is hardened, or made to
+//! require signed writes, only if its specification asks for that.
 //!
 //! A key is stored before it is listed, and the last operator certificate that was proven to be listed is kept until its successor
 //! is. So a crash at any point leaves a key that can sign. Keys that administrators list themselves are left alone.
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use k8s_openapi::api::core::v1::Secret;
+use quorate_admin::hardening::keys_that_cannot_sign;
 use quorate_client::quorate_core::access::{OPERATOR, credential_id};
 use quorate_client::quorate_core::hardening::{AdminKey, HardeningRecord, SystemRecords, SystemView};
-use quorate_client::{ApiKey, Client};
+use quorate_client::{ApiKey, Client, Micros};
 
 use super::connection::Connection;
 use super::inventory::Inventory;
@@ -15,6 +17,7 @@ use super::recovery;
 use super::rotation::pair;
 use crate::api::cluster::QuorateCluster;
 use crate::authority::public_key;
+use crate::clock;
 use crate::kubernetes::{Kubernetes, entry};
 use crate::objects::names::{API_KEY, LISTED_OPERATOR, RECOVERY};
 
@@ -22,7 +25,11 @@ const ADMINISTRATIVE_ROLES: [&str; 3] = ["administrator", "operator", "eraser"];
 
 /// Whether the cluster is to be hardened, or has been seen to be. No member can make the operator forget that.
 pub(super) async fn is_expected(kube: &Kubernetes, cluster: &QuorateCluster) -> Result<bool> {
-    Ok(cluster.spec.hardened || kube.get::<Secret>(&cluster.child(LISTED_OPERATOR)).await?.is_some())
+    Ok(is_requested(cluster) || kube.get::<Secret>(&cluster.child(LISTED_OPERATOR)).await?.is_some())
+}
+
+const fn is_requested(cluster: &QuorateCluster) -> bool {
+    cluster.spec.hardened || cluster.spec.signed_writes
 }
 
 pub(super) struct Hardening<'a> {
@@ -42,11 +49,9 @@ impl Hardening<'_> {
         let operator = &self.connection.credentials.operator;
         let own = AdminKey::operator(public_key(&operator.certificate)?);
         let used_recovery = match self.records.view().hardening {
-            None if !cluster.spec.hardened => return Ok(None),
+            None if !is_requested(cluster) => return Ok(None),
             None => self.harden(own).await.map(|()| true)?,
-            Some(current) if current.keys.contains(&own) => {
-                self.list_principals(current).await.map(|()| false)?
-            }
+            Some(current) if current.keys.contains(&own) => self.amend(current).await.map(|()| false)?,
             Some(current) => self.list_operator(current, own).await?,
         };
         kube.apply(&recovery::kept_secret(cluster, LISTED_OPERATOR, operator)).await?;
@@ -65,22 +70,45 @@ impl Hardening<'_> {
                 "waiting for the removal of member {id}, which has no volume"
             );
         }
+        let signed_writes = self.signed_writes()?;
         let recovery = recovery::provide(self.kube, self.cluster).await?;
         let wanted = HardeningRecord {
             keys: [vec![own], self.principal_keys().await?].concat(),
             recovery_key: public_key(&entry(&recovery, "tls.crt")?)?.into(),
+            signed_writes,
             ..HardeningRecord::default()
         };
         Ok(self.client.harden(self.records, &wanted, &[]).await?)
     }
 
+    /// Whether the record is to require signed writes. Nobody reviews this step, so it takes no key's power to trust.
+    fn signed_writes(&self) -> Result<bool> {
+        let has_them = self.records.view().has_signed_writes();
+        if has_them || !self.cluster.spec.signed_writes {
+            return Ok(has_them);
+        }
+        let now = Micros::new(clock::now().as_microsecond().unsigned_abs());
+        let keys = keys_that_cannot_sign(self.records, now).into_iter();
+        let keys: Vec<_> = keys.map(|key| format!("{} of {}", key.id(), key.principal)).collect();
+        ensure!(
+            keys.is_empty(),
+            "spec.signedWrites: these keys cannot sign (revoke them, or declare them unsigned with `quorate hardening enable`): {}",
+            keys.join(", ")
+        );
+        Ok(true)
+    }
+
     /// Granting a role does not list the keys that a principal already has.
-    async fn list_principals(&self, current: &HardeningRecord) -> Result<()> {
+    async fn amend(&self, current: &HardeningRecord) -> Result<()> {
         let mut wanted = current.clone();
         wanted
             .keys
             .extend(self.principal_keys().await?.into_iter().filter(|key| !current.keys.contains(key)));
         if wanted != *current {
+            self.client.harden(self.records, &wanted, &[]).await?;
+        } else if self.signed_writes()? != current.signed_writes {
+            // A change of its own, because it can be refused for long, such as until every member is upgraded.
+            wanted.signed_writes = true;
             self.client.harden(self.records, &wanted, &[]).await?;
         }
         Ok(())
@@ -138,7 +166,7 @@ impl Hardening<'_> {
 }
 
 /// The list in which `new` replaces the signer's key, or `None` if the signer has no authority. The recovery key replaces every
-/// operator key, because it is needed only if they are lost. That includes the one which a restore generates on a member's volume.
+/// operator key, because it is needed only if they are lost. That includes the one which `init` or a restore generates on a member's volume.
 fn handed_over(
     view: &SystemView<'_>,
     current: &HardeningRecord,

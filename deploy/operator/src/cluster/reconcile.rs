@@ -93,8 +93,9 @@ impl Round<'_> {
                 Err(error) => failures.push(error),
             }
         }
+        let expects_hardening =
+            identity.was_created_hardened || hardening::is_expected(kube, cluster).await?;
         let connection = self.connect(identity).await.map_err(|error| failures.pop().unwrap_or(error))?;
-        let expects_hardening = hardening::is_expected(kube, cluster).await?;
         let seen = Observation::make(cluster, inventory, &connection, expects_hardening).await;
         let state = seen.for_plan(cluster);
         let replace = spec.replace.iter().copied().collect();
@@ -102,9 +103,9 @@ impl Round<'_> {
         let step = next(&desired, &state);
         let (reason, message) = step.describe();
 
-        // Before the step, which needs a listed key, and so that a new cluster is hardened before it invites anybody.
+        // Before the step, which needs a listed key.
         if !matches!(step, Step::Wait(Wait::Paused | Wait::RootsDiffer)) {
-            failures.extend(self.harden(&connection, &seen).await.context("spec.hardened").err());
+            failures.extend(self.harden(&connection, &seen).await.context("hardening").err());
         }
         // Evictions rely on the budget, so no step is taken without it.
         if let Some(min_available) = min_available(&state).filter(|_| !spec.paused) {

@@ -41,7 +41,7 @@ impl Upkeep<'_> {
                 .await
                 .context("spec.backup"),
             self.grow_volumes().await.context("spec.storage.size"),
-            kube.delete(&member::founder(cluster, None)).await,
+            kube.delete(&member::founder(cluster, &[])).await,
             member::pod(cluster, FOUNDER, cluster.image()).map(drop),
         ];
         if let Some(leader) = &seen.leader {

@@ -13,6 +13,13 @@ if [ ! -d node ]; then
     set -- init
   fi
   quorate "$@" --name "$ORIGIN" --node "1=$HOST" --out founding/cluster >/dev/null
+  # The cluster gets the operator's recovery key, whose secret has never been on this volume. Images of release 0.3.0 and earlier
+  # may write no such line.
+  path=founding/cluster/node-1/cluster.toml
+  if generated=$(grep '^recovery_key = ' $path); then
+    file=$(cat $path)
+    printf '%srecovery_key = "%s"%s\n' "${file%%"$generated"*}" "$RECOVERY_KEY" "${file#*"$generated"}" >$path
+  fi
   mv founding/cluster/client/*.policy founding/cluster/node-1
   sync -f .
   mv founding/cluster/node-1 node
@@ -20,16 +27,9 @@ fi
 # The operator provides certificates and API keys. Nobody is to have those that were made here.
 rm -rf founding node/tls
 cd node
-# A hardened history continues with the operator's recovery key, whose secret has never been on this volume.
-if generated=$(grep '^recovery_key = ' cluster.toml); then
-  if [ -z "${RECOVERY_KEY:-}" ]; then
-    echo "the backup is of a hardened cluster: set spec.hardened to true" >&2
-    exit 1
-  fi
-  file=$(cat cluster.toml)
-  printf '%srecovery_key = "%s"%s\n' "${file%%"$generated"*}" "$RECOVERY_KEY" "${file#*"$generated"}" >cluster.new
-  sync -f .
-  mv cluster.new cluster.toml
-fi
 sync -f .
-{ grep -m 1 '^id = ' cluster.toml; echo ---; cat default.policy; echo ---; cat _system.policy; } >/dev/termination-log
+{
+  grep -m 1 '^id = ' cluster.toml
+  grep -x '\[hardening\]' cluster.toml || true
+  echo ---; cat default.policy; echo ---; cat _system.policy
+} >/dev/termination-log

@@ -42,13 +42,11 @@ fn with_volume(cluster: &QuorateCluster, id: Id) -> PodBuilder<'_> {
     pod
 }
 
-pub(crate) fn founder(cluster: &QuorateCluster, recovery_key: Option<&[u8]>) -> Value {
+pub(crate) fn founder(cluster: &QuorateCluster, recovery_key: &[u8]) -> Value {
     let mut pod = with_volume(cluster, FOUNDER);
     pod.env("ORIGIN", &cluster.spec.origin);
     pod.env("HOST", &cluster.host(FOUNDER));
-    if let Some(key) = recovery_key {
-        pod.env("RECOVERY_KEY", &hex::encode(key));
-    }
+    pod.env("RECOVERY_KEY", &hex::encode(recovery_key));
     if let Some(restore) = &cluster.spec.restore {
         pod.backup(&restore.from);
         pod.mount("old", "/etc/quorate/old", json!({"configMap": {"name": restore.policy_config_map}}));

@@ -6,6 +6,7 @@
 use std::{sync::Mutex, time::Duration};
 
 use bytes::Bytes;
+use quorate_core::{login::TokenId, position::Micros};
 use quorate_runtime::sync::lock;
 use quorate_time::expiry::Validity;
 use rustls_pki_types::{CertificateDer, UnixTime};
@@ -18,6 +19,7 @@ use super::validity::first_to_expire;
 #[derive(Debug)]
 pub struct ClientChain {
     certificates: Vec<CertificateDer<'static>>,
+    public_key: Bytes,
     names: Vec<(&'static str, String)>,
     expires_s: u64,
     validity: Option<Validity>,
@@ -60,11 +62,31 @@ impl ClientChain {
     pub(super) fn new(leaf: &X509Certificate<'_>, certificates: &[CertificateDer<'_>]) -> Option<Self> {
         (leaf.issuer() != leaf.subject()).then(|| Self {
             certificates: certificates.iter().map(|certificate| certificate.clone().into_owned()).collect(),
+            public_key: Bytes::copy_from_slice(leaf.public_key().raw),
             names: names(leaf),
             expires_s: u64::try_from(leaf.validity().not_after.timestamp()).unwrap_or_default(),
             validity: first_to_expire(certificates),
             recent: Mutex::default(),
         })
+    }
+
+    /// Reads a chain that another node has received, in DER. Returns `None` if it is malformed or self-issued.
+    #[must_use]
+    pub fn parse(certificates: &[Bytes]) -> Option<Self> {
+        let (_, leaf) = x509_parser::parse_x509_certificate(certificates.first()?).ok()?;
+        Self::new(&leaf, &certificates.iter().map(|der| CertificateDer::from(&**der)).collect::<Vec<_>>())
+    }
+
+    /// The certificates in DER, starting with the client's own.
+    #[must_use]
+    pub fn certificates(&self) -> Vec<Bytes> {
+        self.certificates.iter().map(|der| Bytes::copy_from_slice(der)).collect()
+    }
+
+    /// The client's key, as the DER of a `SubjectPublicKeyInfo`.
+    #[must_use]
+    pub const fn public_key(&self) -> &Bytes {
+        &self.public_key
     }
 
     /// The [names](quorate_core::login::CERTIFICATE_NAMES) in the certificate. They mean nothing until it is verified.
@@ -77,6 +99,18 @@ impl ClientChain {
     #[must_use]
     pub const fn expires_s(&self) -> u64 {
         self.expires_s
+    }
+
+    /// When the first certificate of the chain expires.
+    #[must_use]
+    pub fn ends_at(&self) -> Micros {
+        self.validity.map_or(Micros::default(), |validity| validity.until)
+    }
+
+    /// The ID under which a login with this certificate that ends at this time is recorded.
+    #[must_use]
+    pub fn login_id(&self, expires_at: Micros) -> TokenId {
+        TokenId::of_certificate(self.certificates.first().map_or(&[], |leaf| leaf), expires_at)
     }
 
     /// The validity of the certificate in the chain that expires first.

@@ -162,6 +162,7 @@ impl Cluster {
             signed_ledgers: vec!["release*".to_owned()],
             hardened_at: self.replica.head("_system").frontier.size().get(),
             last_unsigned_node: self.records.view().highest_node_id(),
+            ..HardeningRecord::default()
         })
     }
 

@@ -138,6 +138,7 @@ fn a_login_is_confined_to_the_principals_of_its_issuer() {
             expires_at: START + MINUTE,
             issuer: "ci".to_owned(),
             other_principals: others.iter().map(|name| (*name).to_owned()).collect(),
+            ..LoginRecord::default()
         };
         vec![record(&token("job", 600).key(), &login)]
     };

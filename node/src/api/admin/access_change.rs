@@ -24,7 +24,7 @@ use crate::api::{
     auth::caller::Caller,
     errors::{Problem, Reason},
     interface::Api,
-    writes::commit::{completed, draw},
+    writes::salts::draw,
 };
 
 /// How long a change stays valid, microseconds.
@@ -82,7 +82,7 @@ impl Api {
         }
         let once =
             (Bytes::copy_from_slice(&draw()?), self.parts().node.clock.now().get().saturating_add(VALID_US));
-        let (request, _) = completed(LedgerName::SYSTEM, once, writes, conditions, caller)?;
+        let request = self.completed(&LedgerName::system(), once, writes, conditions, caller)?;
         match self.backend().submit(request, Duration::MAX).await? {
             RequestOutcome::Committed(committed) => {
                 Ok(v1::ChangeAccessResponse { index: committed.index.get() })

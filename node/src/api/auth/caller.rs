@@ -18,7 +18,11 @@ use quorate_ledger::access::Access;
 use tonic::Status;
 
 use super::needs::{Coverage, Need, Subject};
-use crate::{api::errors::Reason, store::state::ReadView, tls::ConnectionInfo};
+use crate::{
+    api::errors::Reason,
+    store::state::ReadView,
+    tls::{ClientChain, ConnectionInfo},
+};
 
 /// Who makes a call.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,6 +39,8 @@ pub(in crate::api) struct Caller {
     pub(in crate::api) shown_key: Option<Hash>,
     /// The identity provider or CA that vouches for it, if its key is not registered.
     pub(in crate::api) issuer: Option<String>,
+    /// Its certificates, if that issuer is a CA.
+    pub(in crate::api) chain: Option<Arc<ClientChain>>,
     pub(in crate::api) address: Option<IpAddr>,
     /// Whether it may run the cluster because of how it is connected.
     pub(super) is_operator: bool,
@@ -57,6 +63,7 @@ impl Caller {
             credential: None,
             shown_key: connection.filter(|info| info.encrypted).and_then(|info| info.credential),
             issuer: None,
+            chain: None,
             address: connection.map(|info| info.remote.ip()),
             is_operator: false,
             is_node: false,
@@ -104,7 +111,7 @@ impl Caller {
         };
         if let Some(name) = chosen {
             if name == ANONYMOUS {
-                (self.credential, self.issuer) = (None, None);
+                (self.credential, self.issuer, self.chain) = (None, None, None);
             }
             self.other_names.push(std::mem::replace(&mut self.name, name));
         }
@@ -133,12 +140,6 @@ impl Caller {
         }
         self.other_names.push(std::mem::replace(&mut self.name, name.to_owned()));
         Ok(self)
-    }
-
-    /// The principals that the caller could have chosen instead. Without a choice, a person always has the same author in a ledger, so
-    /// gates need no further proof to count two authors as two people.
-    pub(in crate::api) fn other_principals(&self) -> Vec<String> {
-        self.other_names.iter().filter(|name| self.may_choose && **name != self.name).cloned().collect()
     }
 
     /// Whether the caller can be about to log in: it has to announce its key in `_system`, and to verify that.
@@ -217,11 +218,6 @@ impl Caller {
     /// Whether the caller is known by a key or a certificate.
     pub(in crate::api) fn is_proven(&self) -> bool {
         self.name != ANONYMOUS || self.is_node
-    }
-
-    /// The key ID of the caller's login, if it logged in with a token.
-    pub(in crate::api) fn login(&self) -> Option<Hash> {
-        self.credential.filter(|_| self.issuer.is_some())
     }
 
     /// Whether the caller is told that there is this ledger.

@@ -136,7 +136,7 @@ impl Api {
         if connection.operator {
             return Some((OPERATOR_CERTIFICATE, caller.name, validity));
         }
-        let is_vouched_for = caller.issuer.is_some() && caller.login().is_none();
+        let is_vouched_for = caller.chain.is_some();
         is_vouched_for.then_some((CLIENT_CERTIFICATE, caller.name, validity))
     }
 

@@ -2,9 +2,19 @@
 //!
 //! A key that `_system` knows goes before the rules of a CA, so that registering or revoking a key always decides.
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
-use quorate_core::{access::OPERATOR, hash::Hash, position::Micros};
+use bytes::Bytes;
+use quorate_core::{
+    access::OPERATOR,
+    hash::Hash,
+    login::{LoginRecord, MAX_LOGIN},
+    name::ClusterId,
+    position::Micros,
+};
 use quorate_ledger::{
     access::{Access, BadCredential},
     registry::NodeState,
@@ -13,7 +23,12 @@ use tonic::Status;
 
 use super::caller::Caller;
 use crate::{
-    api::{errors::Reason, interface::Api, limits::shares::Holder},
+    api::{
+        errors::{Problem, Reason},
+        interface::Api,
+        limits::shares::Holder,
+    },
+    store::state::ReadView,
     tls::{ClientChain, ConnectionInfo},
 };
 
@@ -73,9 +88,7 @@ impl Api {
             return Ok(Caller { is_node: true, ..anonymous });
         }
         match info.credential {
-            Some(key) => {
-                owner_of(access, key, info.chain.as_deref(), self.parts().node.clock.now(), anonymous)
-            }
+            Some(key) => owner_of(access, key, info.chain.as_ref(), self.parts().node.clock.now(), anonymous),
             None => Ok(anonymous),
         }
     }
@@ -117,7 +130,7 @@ impl Api {
 fn owner_of(
     access: &Access,
     key: Hash,
-    chain: Option<&ClientChain>,
+    chain: Option<&Arc<ClientChain>>,
     now: Micros,
     anonymous: Caller,
 ) -> Result<Caller, Status> {
@@ -146,6 +159,7 @@ fn owner_of(
                 return Ok(Caller {
                     name: principal.to_owned(),
                     issuer: Some(issuer.to_owned()),
+                    chain: chain.cloned(),
                     ..anonymous
                 });
             }
@@ -162,6 +176,27 @@ fn owner_of(
         }
     };
     Ok(Caller { problem: Some(problem), ..anonymous })
+}
+
+/// The login that a certificate gives its key in this state, without attestations.
+pub(super) fn login_by_certificate(
+    view: &ReadView,
+    chain: &ClientChain,
+    cluster: &ClusterId,
+    now: Micros,
+) -> Result<LoginRecord, Problem> {
+    let vouched = vouched_for(&view.cluster().access, chain, now)
+        .unwrap_or_else(|| Err("its certificate matches no rule of a trusted CA".to_owned()));
+    let (issuer, principal) = vouched.map_err(|problem| Reason::Unauthenticated.refuse(problem))?;
+    Ok(LoginRecord {
+        cluster_id: Bytes::copy_from_slice(cluster.as_bytes()),
+        public_key: chain.public_key().clone(),
+        principal: principal.to_owned(),
+        expires_at: chain.ends_at().get().min(now.get().saturating_add(MAX_LOGIN)),
+        issuer: issuer.to_owned(),
+        by_certificate: true,
+        ..LoginRecord::default()
+    })
 }
 
 /// The first CA that vouches for a certificate, with the principal, or else why the last one does not. `None` if no rule matches.

@@ -320,6 +320,6 @@ async fn a_transaction_is_found_by_index_and_by_request() {
 #[test]
 fn no_salt_is_drawn_twice() {
     let salts: std::collections::BTreeSet<_> =
-        (0..500).map(|_| crate::api::writes::commit::draw().ok().unwrap()).collect();
+        (0..500).map(|_| crate::api::writes::salts::draw().ok().unwrap()).collect();
     assert_eq!(salts.len(), 500);
 }

@@ -346,6 +346,7 @@ impl World {
             membership: None,
             audit_trail: None,
             convictions: None,
+            attester: None,
             evidence: crate::evidence::EvidenceFiles::open(home.path()),
             activity: crate::activity::Activity::default(),
             quotas: crate::config::SharedQuotas::default(),

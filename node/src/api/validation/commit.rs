@@ -3,6 +3,8 @@
 use bytes::Bytes;
 use quorate_core::{
     access::AUDIT_LOGIN_PREFIX,
+    authorship::BatchSignature,
+    batch,
     entry::MAX_OPS,
     login::LOGIN_PREFIX,
     name::LedgerName,
@@ -21,6 +23,9 @@ const SALT: usize = 16;
 
 /// Length of a signature, bytes.
 const SIGNATURE: usize = 64;
+
+/// The longest ECDSA P-256 signature in ASN.1 DER, bytes.
+const MAX_ECDSA_SIGNATURE: usize = 72;
 
 /// Longest document that announces a key, bytes.
 const MAX_ANNOUNCEMENT: usize = 256;
@@ -41,12 +46,19 @@ pub(crate) struct CheckedCommit {
     /// In the client's order. The salt of a put is empty where the client sent none.
     pub(crate) writes: Vec<block::Write>,
     pub(crate) preconditions: Vec<Precondition>,
-    /// Empty if the request is not signed.
-    pub(crate) signature: Bytes,
+    pub(crate) signature: Option<SentSignature>,
     /// Whether the answer waits for certification.
     pub(crate) certified: bool,
     pub(crate) trusted: TreeSize,
     pub(crate) need: Requirement,
+}
+
+/// The signature of a request, of which only the form is checked.
+#[derive(Debug)]
+pub(crate) enum SentSignature {
+    OfSigningKey(Bytes),
+    /// It lacks the fields that follow from the request.
+    OfBatch(BatchSignature),
 }
 
 /// A valid request for a new ledger.
@@ -122,20 +134,41 @@ fn erases_logins(request: &v1::CommitRequest) -> bool {
     !request.writes.is_empty() && request.writes.iter().all(erases_login)
 }
 
-fn signature(request: &v1::CommitRequest) -> Result<Bytes, Status> {
+fn signature(request: &v1::CommitRequest) -> Result<Option<SentSignature>, Status> {
+    let signature = match (request.signature.len(), &request.author_signature) {
+        (0, None) => return Ok(None),
+        (0, Some(signature)) => SentSignature::OfBatch(batch_signature(signature.clone())?),
+        (SIGNATURE, None) => SentSignature::OfSigningKey(request.signature.clone()),
+        (_, Some(_)) => {
+            return Err(Reason::SignatureInvalid.of("signature", "the request also has author_signature"));
+        }
+        (len, None) => {
+            return Err(Reason::SignatureInvalid.of("signature", format_args!("{len} bytes, not {SIGNATURE}")));
+        }
+    };
     let lacks_salt =
         |write: &v1::Write| matches!(&write.write, Some(v1::write::Write::Put(put)) if put.salt.is_empty());
-    match request.signature.len() {
-        0 => Ok(Bytes::new()),
-        SIGNATURE => match request.writes.iter().position(lacks_salt) {
-            None => Ok(request.signature.clone()),
-            Some(position) => {
-                let problem = "missing: the signature covers it, so the client has to draw it";
-                Err(Reason::SaltLength.of(format!("writes[{position}].put.salt"), problem))
-            }
-        },
-        len => Err(Reason::SignatureInvalid.of("signature", format_args!("{len} bytes, not {SIGNATURE}"))),
+    if let Some(position) = request.writes.iter().position(lacks_salt) {
+        let problem = "missing: the signature covers it, so the client has to draw it";
+        return Err(Reason::SaltLength.of(format!("writes[{position}].put.salt"), problem));
     }
+    Ok(Some(signature))
+}
+
+fn batch_signature(sent: v1::AuthorSignature) -> Result<BatchSignature, Status> {
+    let v1::AuthorSignature { public_key, signature, nonce, path } = sent;
+    let invalid =
+        |field, problem: &str| Err(Reason::SignatureInvalid.of(format!("author_signature.{field}"), problem));
+    if signature.len() > MAX_ECDSA_SIGNATURE {
+        return invalid("signature", "it is longer than any Ed25519 or ECDSA P-256 signature");
+    }
+    if nonce.len() != size_of::<batch::Nonce>() {
+        return invalid("nonce", "it must have 16 bytes");
+    }
+    if !path.len().is_multiple_of(32) || path.len() / 32 > batch::MAX_PATH {
+        return invalid("path", "it must consist of up to 8 hashes of 32 bytes");
+    }
+    Ok(BatchSignature { public_key, signature, nonce, path, ..BatchSignature::default() })
 }
 
 fn writes(writes: Vec<v1::Write>, limits: WriteLimits) -> Result<Vec<block::Write>, Status> {

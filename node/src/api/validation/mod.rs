@@ -14,7 +14,7 @@ mod read;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use commit::{CheckedCommit, CheckedCreate, WriteLimits};
+pub(crate) use commit::{CheckedCommit, CheckedCreate, SentSignature, WriteLimits};
 pub(crate) use field::{ledger, need, wait};
 pub(crate) use read::{
     CheckpointOptions, Consistency, ContentsFilter, Options, ScanQuestion, Subscription, Which, get,

@@ -5,28 +5,22 @@
 //! block. If the response is lost, or certification takes longer than the caller waits, a retry with the same
 //! idempotency key returns it again.
 
-use std::{cell::RefCell, sync::Arc};
+use std::sync::Arc;
 
 use bytes::Bytes;
-use prost::Message;
 use quorate_core::{
-    access::ed25519_key,
     answer::{Contents, Meta, RevealedOperation, TransactionProof},
     entry::Salt,
-    hardening::AdminSignature,
-    login::LoginMeta,
     name::LedgerName,
     position::{LogIndex, TreeSize},
-    precondition::Precondition,
 };
 use quorate_ledger::{
     block, hardening,
     outcome::{Committed, RequestOutcome},
-    signatures,
 };
 use quorate_proto::v1;
 
-use super::same_request;
+use super::{salts::draw, same_request};
 use crate::{
     api::{
         admin::actions::Action,
@@ -37,10 +31,7 @@ use crate::{
         validation::{CheckedCommit, CheckpointOptions, WriteLimits},
     },
     signer::Requirement,
-    store::{
-        faults::StoreFault,
-        state::{LedgerView, StoredContent},
-    },
+    store::state::{LedgerView, StoredContent},
 };
 
 /// What the response needs from a submitted request.
@@ -61,15 +52,18 @@ impl Api {
         caller: Caller,
         caller_compares: bool,
     ) -> Result<v1::CommitResponse, Problem> {
+        let has_signature = request.author_signature.is_some() || caller.admin_signature.is_some();
+        // The rare paths are boxed, so that the future of an ordinary write stays small.
+        let caller = match has_signature && caller.chain.is_some() {
+            true => Box::pin(self.log_in_certificate(caller)).await?,
+            false => caller,
+        };
         match Action::erase(&request) {
             None => self.write(request, deadline, &caller, caller_compares).await,
             // The client repeats the request with a signature, and only that attempt belongs in the audit trail.
-            Some(_)
-                if self.is_hardened() && request.signature.is_empty() && caller.admin_signature.is_none() =>
-            {
+            Some(_) if self.lacks_signature_to_erase(&request, &caller) => {
                 Err(hardening::unsigned_erasure().into())
             }
-            // Boxed, so that the future of an ordinary write stays small.
             Some(erase) => {
                 Box::pin(self.recorded(
                     erase,
@@ -79,6 +73,16 @@ impl Api {
                 .await
             }
         }
+    }
+
+    fn lacks_signature_to_erase(&self, request: &v1::CommitRequest, caller: &Caller) -> bool {
+        let is_signed_by_author = request.author_signature.is_some()
+            && caller.is_proven()
+            && self.view().cluster().access.has_signed_writes();
+        self.is_hardened()
+            && request.signature.is_empty()
+            && caller.admin_signature.is_none()
+            && !is_signed_by_author
     }
 
     async fn write(
@@ -103,26 +107,17 @@ impl Api {
         let drawn = draw_missing(&mut checked.writes)?;
         let writes = (!caller_compares).then(|| checked.writes.clone());
         let wanted = CheckpointOptions { trusted: checked.trusted, need: checked.need };
-        let (mut request, mut meta) = completed(
-            checked.ledger.as_str(),
-            (checked.idempotency_key, checked.not_after),
-            checked.writes,
-            checked.preconditions,
-            caller,
-        )?;
-        if !checked.signature.is_empty() {
-            meta.bytes = self.signed_meta(&request, &checked.ledger, &checked.signature, caller)?;
-            request.meta = meta.bytes.clone().into();
-        } else if let Some(signature) = &caller.admin_signature {
-            meta.bytes.extend(self.admin_meta(&request, &checked.ledger, signature)?);
-            request.meta = meta.bytes.clone().into();
-        }
-        let mut sent = Sent { meta, drawn, writes };
+        let once = (checked.idempotency_key, checked.not_after);
+        let mut request =
+            self.completed(&checked.ledger, once, checked.writes, checked.preconditions, caller)?;
+        let is_signed = self.add_signature(&mut request, &checked.ledger, checked.signature, caller)?;
+        let mut sent = Sent { meta: meta_of(&request), drawn, writes };
         if checked.certified {
             self.backend().pause_batching();
         }
         let reserved = self.charge_write(&request, &checked.ledger, &caller.name).await?;
-        let outcome = match self.admit_marks(&mut request, &mut sent.meta, &checked.ledger).await? {
+        let outcome = match self.admit_marks(&mut request, &mut sent.meta, &checked.ledger, is_signed).await?
+        {
             Some(outcome) => outcome,
             None => self.backend().submit(request, deadline.remaining()).await?,
         };
@@ -160,56 +155,6 @@ impl Api {
             None => Ok(ledger),
             Some(dropped) => Err(Reason::NotCertified.refuse(format!("committed, but {dropped}")).into()),
         }
-    }
-
-    /// A restore invalidates the signing keys that make replicas demand a signature, but must not let logins write in their place.
-    fn check_duty_to_sign(&self, ledger: &LedgerName, caller: &Caller) -> Result<(), Problem> {
-        let name = &caller.name;
-        if caller.issuer.is_none()
-            || ledger.is_system()
-            || !self.view().cluster().access.awaits_signing_key(name)
-        {
-            return Ok(());
-        }
-        let problem = format!(
-            "{name} had a signing key before this cluster was restored, so it must still sign: `quorate access key {name}` creates \
-             its next signing key"
-        );
-        Err(Reason::SignatureMissing.refuse(problem).into())
-    }
-
-    /// The meta of a signed request. The signature is verified when it is applied, by every replica.
-    fn signed_meta(
-        &self,
-        request: &block::Request,
-        ledger: &LedgerName,
-        signature: &[u8],
-        caller: &Caller,
-    ) -> Result<Vec<u8>, Problem> {
-        let view = self.view();
-        let record = caller.credential.and_then(|id| view.cluster().access.credentials().get(&id));
-        let key = record.filter(|record| record.signs).and_then(|record| ed25519_key(&record.public_key));
-        let key = key.ok_or_else(|| {
-            let problem = "the caller presented no signing key that this cluster knows: `quorate access key NAME --sign` creates one";
-            Reason::SignatureInvalid.of("signature", problem)
-        })?;
-        let statement = signatures::statement(request, self.parts().node.cluster.origin.ledger(ledger));
-        let statement =
-            statement.ok_or_else(|| Reason::Malformed.refuse("such a request cannot be signed"))?;
-        Ok(statement.meta(&key, signature).encode_to_vec())
-    }
-
-    /// The fields of the metadata that hold an administrator's signature.
-    fn admin_meta(
-        &self,
-        request: &block::Request,
-        ledger: &LedgerName,
-        signature: &AdminSignature,
-    ) -> Result<Vec<u8>, Problem> {
-        let origin = self.parts().node.cluster.origin.ledger(ledger);
-        let (meta, _) = hardening::admin_meta(request, &origin, signature.clone())
-            .ok_or_else(|| Reason::Malformed.refuse("such a request cannot be signed"))?;
-        Ok(meta.encode_to_vec())
     }
 
     /// The size under which to prove a transaction that was committed before: the newest with the required cosignatures if
@@ -283,53 +228,8 @@ impl Api {
     }
 }
 
-/// A request for the sequencer, completed with author and meta. `once` is the idempotency key and its
-/// `not_after`.
-pub(in crate::api) fn completed(
-    ledger: &str,
-    once: (Bytes, u64),
-    writes: Vec<block::Write>,
-    preconditions: Vec<Precondition>,
-    caller: &Caller,
-) -> Result<(block::Request, Meta), Problem> {
-    let (idempotency_key, not_after) = once;
-    let author = caller.name.clone();
-    let mut meta =
-        Meta { salt: draw()?, bytes: v1::TransactionMeta { author: author.clone() }.encode_to_vec() };
-    if let Some(key) = caller.login() {
-        // Many people and jobs share a principal. The audit trail says whose login this is, until that record is erased.
-        let login =
-            LoginMeta { key_id: key.as_bytes().to_vec(), other_principals: caller.other_principals() };
-        meta.bytes.extend(login.encode_to_vec());
-    }
-    let request = block::Request {
-        ledger: ledger.to_owned(),
-        author,
-        idempotency_key,
-        not_after,
-        meta: meta.bytes.clone().into(),
-        meta_salt: Bytes::copy_from_slice(&meta.salt),
-        preconditions: preconditions.into_iter().map(Into::into).collect(),
-        writes,
-        credential: caller.credential.map_or_else(Bytes::new, |id| Bytes::copy_from_slice(id.as_bytes())),
-    };
-    Ok((request, meta))
-}
-
-/// A random salt. Every request needs one, so they are fetched from the system in dozens.
-pub(in crate::api) fn draw() -> Result<Salt, Problem> {
-    thread_local!(static UNUSED: RefCell<Vec<Salt>> = const { RefCell::new(Vec::new()) });
-    UNUSED.with_borrow_mut(|unused| {
-        if let Some(salt) = unused.pop() {
-            return Ok(salt);
-        }
-        let mut salts = [Salt::default(); 64];
-        getrandom::fill(salts.as_flattened_mut())
-            .map_err(|error| StoreFault::io("the system's random numbers", error))?;
-        let [salt, others @ ..] = salts;
-        unused.extend(others);
-        Ok(salt)
-    })
+fn meta_of(request: &block::Request) -> Meta {
+    Meta { salt: Salt::try_from(&*request.meta_salt).unwrap_or_default(), bytes: request.meta.to_vec() }
 }
 
 /// Draws a salt for each put that came without one.

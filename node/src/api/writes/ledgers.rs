@@ -20,7 +20,7 @@ use quorate_ledger::{
 };
 use quorate_proto::v1;
 
-use super::commit::{completed, draw};
+use super::salts::draw;
 use crate::{
     api::{
         auth::caller::Caller,
@@ -66,7 +66,7 @@ impl Api {
         let write = block::Write { key: key.clone(), put: Some(put), erase: None };
         let new = Precondition::Absent(key.clone());
         let once = (checked.idempotency_key, checked.not_after);
-        let (request, _) = completed(LedgerName::system().as_str(), once, vec![write], vec![new], caller)?;
+        let request = self.completed(&LedgerName::system(), once, vec![write], vec![new], caller)?;
         self.check_space()?;
         // A retry of the request that created the last ledger must still get its result.
         if self.view().ledger(&name).is_none() {

@@ -1,6 +1,6 @@
 //! The leader's check of marks, and its stamp ([`quorate_ledger::marks`]), for every transaction of a client.
 //!
-//! Replicas do not repeat the check, so it must use the roles as they were when the call began, or later ones. A leader has applied
+//! Replicas repeat the check only in a cluster with signed writes, so it must use the roles as they were when the call began, or later ones. A leader has applied
 //! everything that it has acknowledged, but a new one must first apply what its predecessors have.
 
 use bytes::Bytes;
@@ -25,14 +25,13 @@ impl Api {
         request: &mut Request,
         meta: &mut Meta,
         ledger: &LedgerName,
+        is_signed: bool,
     ) -> Result<Option<RequestOutcome>, Problem> {
         // The rare paths are boxed, so that the future of an ordinary write stays small.
         if self.backend().is_taking_over() {
             Box::pin(self.wait_for_leader_position(None)).await?;
         }
-        let check = || {
-            marks::admit(&self.view().cluster().access, &request.author, ledger, &request.writes, meta.salt)
-        };
+        let check = || marks::admit(&self.view().cluster().access, request, ledger, is_signed, meta.salt);
         let mut checked = check();
         if checked.is_err() {
             // This node may be a follower that has not applied a grant yet.

@@ -23,7 +23,7 @@ use crate::{
     config::{
         Continued,
         cluster::SettingsFile,
-        provision::{NodePlan, Plan, provision_hardened},
+        provision::{NodePlan, Plan, provision},
     },
     consensus::{Member, encode_membership},
     sequencer::documents,
@@ -114,7 +114,7 @@ impl Follower {
             settings: SettingsFile::default(),
             open: false,
         };
-        let mut cluster = provision_hardened(&plan, home.path(), Clock::system().now()).unwrap();
+        let mut cluster = provision(&plan, home.path(), Clock::system().now()).unwrap();
         let identity = Identity::new(cluster.id, 2);
         let [log, state] = ["log", "state"].map(|name| home.path().join(name));
         LogStore::create(&log, identity).unwrap();

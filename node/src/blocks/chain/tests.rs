@@ -233,6 +233,17 @@ fn nodes_that_were_fed_different_blocks_convict_the_leader_by_comparing() {
 }
 
 #[test]
+fn a_block_that_was_applied_before_a_restart_is_compared_once_a_vote_has_named_it() {
+    let follower = Follower::new();
+    let (link, one) = follower.entry(&follower.key, None, NOW);
+    follower.chain.log.append(vec![one.clone()], Box::new(|| ())).unwrap();
+    follower.chain.state.note(one.id, None).unwrap();
+    assert!(follower.chain.held().is_empty());
+    assert_eq!(follower.chain.last_block(one.id), Some(link.hash));
+    assert_eq!(follower.chain.held().len(), 1);
+}
+
+#[test]
 fn claims_that_are_not_signed_so_prove_nothing() {
     let follower = Follower::new();
     let (_, one) = follower.entry(&follower.key, None, NOW);

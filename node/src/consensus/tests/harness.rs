@@ -12,6 +12,7 @@ use std::{
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, future, stream::BoxStream};
 use prost::Message;
+use quorate_core::hash::{Hash, sha256};
 use quorate_proto::peer::v1 as pb;
 use tempfile::TempDir;
 use tokio::sync::watch;
@@ -44,6 +45,8 @@ pub(super) struct Net {
     cut_after: Mutex<Option<usize>>,
     /// Bytes of snapshot files that went over the network.
     pub(super) snapshot_bytes: AtomicUsize,
+    /// The votes and pre-votes granted since the network was last healed, by voter and candidate.
+    pub(super) grants: Mutex<BTreeMap<(NodeId, NodeId), usize>>,
 }
 
 impl Net {
@@ -149,11 +152,12 @@ impl PeerTransport for TestTransport {
     }
 
     fn vote(&self, node: NodeId, request: pb::VoteRequest) -> PeerAnswer<pb::VoteResponse> {
-        self.call(
-            node,
-            &request,
-            |target, own, request| async move { target.inbound().vote(own, request).await },
-        )
+        let net = Arc::clone(&self.net);
+        self.call(node, &request, move |target, own, request| async move {
+            let response = target.inbound().vote(own, request).await?;
+            *net.grants.lock().unwrap().entry((node, own)).or_default() += usize::from(response.granted);
+            Ok(response)
+        })
     }
 
     fn offer_snapshot(&self, node: NodeId, offer: pb::SnapshotOffer) -> PeerAnswer<pb::SnapshotAnswer> {
@@ -210,9 +214,9 @@ impl PeerTransport for TestTransport {
     }
 }
 
-/// Refuses blocks that say so.
-#[derive(Default)]
-pub(super) struct Guard {
+/// Refuses blocks that say so. The hash of a block is that of its bytes.
+struct Guard {
+    log: LogStore,
     awaits_date: AtomicBool,
 }
 
@@ -232,9 +236,17 @@ impl BlockGuard for Guard {
         self.awaits_date.load(Ordering::Relaxed)
     }
 
-    fn last_block(&self, _id: LogId) -> Option<quorate_core::hash::Hash> {
-        None
+    fn last_block(&self, id: LogId) -> Option<Hash> {
+        self.log.id_at(id.index).filter(|held| *held == id)?;
+        let mut entries =
+            (0..=id.index).rev().map_while(|index| self.log.read(index, index + 1, 0).ok()?.pop());
+        entries.find_map(|entry| match entry.payload {
+            Payload::Block(block) => Some(sha256(&[&block])),
+            Payload::Blank | Payload::Membership(_) => None,
+        })
     }
+
+    fn suspect_fork(&self) {}
 }
 
 pub(super) struct Node {
@@ -305,7 +317,8 @@ impl Cluster {
         (self.tune)(&mut config);
         let transport = Arc::new(TestTransport { net: Arc::clone(&self.net), own: node });
         let state: Arc<Toy> = Arc::clone(&toy);
-        let consensus = Consensus::start(&config, log, state, transport, Arc::new(Guard::default())).await?;
+        let guard = Arc::new(Guard { log: log.clone(), awaits_date: AtomicBool::new(false) });
+        let consensus = Consensus::start(&config, log, state, transport, guard).await?;
         self.net.running.lock().unwrap().insert(node, consensus.clone());
         self.nodes.insert(node, Node { consensus, toy });
         Ok(())
@@ -344,6 +357,7 @@ impl Cluster {
     }
 
     pub(super) fn heal(&self) {
+        self.net.grants.lock().unwrap().clear();
         self.net.cut.lock().unwrap().clear();
     }
 

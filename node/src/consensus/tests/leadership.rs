@@ -25,6 +25,7 @@ fn campaign(from: NodeId, to: NodeId, term: u64) -> pb::VoteRequest {
         last_log_id: Some(pb::LogId { term, index: 1_000 }),
         pre_vote: false,
         leadership_transfer: true,
+        committed_block: None,
     }
 }
 

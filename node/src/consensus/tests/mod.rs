@@ -4,6 +4,7 @@ mod cluster;
 mod commit_notices;
 mod current_snapshot;
 mod failover;
+mod forks;
 mod harness;
 mod hostile;
 mod late_answers;

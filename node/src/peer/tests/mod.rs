@@ -152,7 +152,7 @@ impl RaftHandler for Recorder {
     fn vote(&self, peer: u64, request: pb::VoteRequest) -> RaftAnswer<'_, pb::VoteResponse> {
         self.note(peer, request.envelope.as_ref());
         let envelope = Some(envelope(node(1), id(peer)));
-        let answer = pb::VoteResponse { envelope, vote: request.vote, granted: true, last_log_id: None };
+        let answer = pb::VoteResponse { envelope, vote: request.vote, granted: true, ..Default::default() };
         future::ready(Ok(answer)).boxed()
     }
 

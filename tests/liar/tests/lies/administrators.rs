@@ -19,7 +19,7 @@ use tokio::{
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_discarded_change_is_not_reported_as_done() {
-    let stage = Stage::with(Cluster::start_hardened(1), env!("CARGO_BIN_EXE_quorate-liar"));
+    let stage = Stage::with(Cluster::start(1), env!("CARGO_BIN_EXE_quorate-liar"));
     let revoke =
         |byte: u8| AccessChange { revoked_keys: vec![vec![byte; 32].into()], ..AccessChange::default() };
     stage.administrator(&[stage.cluster.nodes[&1].client], "direct").change_access(revoke(1)).await.unwrap();
@@ -37,7 +37,7 @@ async fn a_discarded_change_is_not_reported_as_done() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_node_cannot_hide_the_hardening_or_feign_a_revocation() {
-    let stage = Stage::with(Cluster::start_hardened(1), env!("CARGO_BIN_EXE_quorate-liar"));
+    let stage = Stage::with(Cluster::start(1), env!("CARGO_BIN_EXE_quorate-liar"));
     // The second endpoint reads truthfully. It discards changes too, so that it does not matter which endpoint gets them.
     let truthful = stage.lie(Lie::FalseSuccess, &[1]);
     let liar = stage.lie(Lie::HiddenHardening, &[1]);
@@ -71,7 +71,7 @@ async fn a_deposed_node_cannot_keep_its_replacement_from_joining() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_invitation_whose_response_is_lost_reserves_one_id() {
-    let stage = Stage::with(Cluster::start_hardened(1), env!("CARGO_BIN_EXE_quorate-liar"));
+    let stage = Stage::with(Cluster::start(1), env!("CARGO_BIN_EXE_quorate-liar"));
     let node = &stage.cluster.nodes[&1];
     let http_port = node.http;
     let system_size = move || {

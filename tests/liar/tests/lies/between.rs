@@ -3,6 +3,7 @@
 use std::{fs, path::PathBuf, time::Duration};
 
 use crate::honest::evidence_anywhere;
+use quorate_client::Client;
 use quorate_liar::{
     lie::Lie,
     row::Row,
@@ -113,25 +114,20 @@ impl Scene {
     }
 
     /// An operator sees that there is evidence, as docs/operations/runbook/kept-evidence.md says.
-    ///
-    /// The number of files depends on the election after the conviction. If the follower wins it, it commits the altered block,
-    /// and also keeps evidence that the roots differ.
     fn says_what_to_do(&self) {
         let shell = Shell::of(&self.stage.cluster);
         let status = shell.run(["status"]);
-        let counts = |files| status.stdout.contains(&format!("keeps evidence that a node lied ({files} in "));
-        assert!(counts(1) || counts(2), "{}", status.stdout);
+        assert!(status.stdout.contains("keeps evidence that a node lied (1 in "), "{}", status.stdout);
         assert!(status.stdout.contains("quorate evidence verify FILE"), "{}", status.stdout);
         let doctor = shell.run(["doctor"]);
         assert!(doctor.stdout.contains("kept-evidence.md"), "{}", doctor.stdout);
         let ready = http::get(self.stage.cluster.nodes[&FOLLOWER].http, "/readyz").unwrap();
         let ready = String::from_utf8_lossy(&ready.body).into_owned();
-        let reports = |files| ready.contains(&format!("it keeps evidence that a node lied: {files} in "));
-        assert!(reports("1 file") || reports("2 files"), "{ready}");
+        assert!(ready.contains("it keeps evidence that a node lied: 1 file in "), "{ready}");
         let metrics = http::get(self.stage.cluster.nodes[&FOLLOWER].http, "/metrics").unwrap();
         let metrics = String::from_utf8_lossy(&metrics.body).into_owned();
         let files = metrics.lines().find_map(|line| line.strip_prefix("quorate_evidence_files "));
-        assert!(matches!(files, Some("1" | "2")), "{metrics}");
+        assert_eq!(files, Some("1"), "{metrics}");
     }
 
     /// The block keys of the nodes that may have led.
@@ -140,6 +136,17 @@ impl Scene {
         let keys = text.lines().filter_map(|line| line.strip_prefix("block_key = "));
         keys.take(2).map(|key| format!("block key {}", &key.trim_matches('"')[..12])).collect()
     }
+}
+
+/// Waits until two nodes know of a conviction, after which the convicted node is in no majority.
+async fn wait_convicted(client: &Client) {
+    let statuses = async || client.status().await.into_iter().filter_map(|(_, status)| status.ok());
+    let convicted = async {
+        while statuses().await.filter(|status| !status.convicted_nodes.is_empty()).count() < 2 {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(SOON, convicted).await.expect("the leader is convicted");
 }
 
 /// The message of a line of the log.
@@ -168,6 +175,10 @@ pub(crate) async fn a_second_block(liar: &str) -> Row {
     let line = scene.wait_said("signed two blocks for term");
     let named = scene.wait_evidence(&[FOLLOWER], EQUIVOCATION);
     assert!(named[0] == "guilty" && scene.leaders().contains(&named[1]) && named.len() == 2, "{named:?}");
+    // The follower holds the altered block, so it must not win the election. Without the leader, a write needs its signature.
+    scene.end_lies();
+    wait_convicted(&scene.stage.honest("status")).await;
+    scene.write(1).await;
     scene.says_what_to_do();
     Row {
         lie: "a second block for one place",

@@ -1,4 +1,4 @@
-//! Lies about entries that no honest node has applied. The honest nodes recover from them without an administrator.
+//! Lies about entries that the deceived node has not applied. The honest nodes recover from them without an administrator.
 
 use quorate_client::ReadOptions;
 use quorate_core::access::ANONYMOUS;
@@ -53,4 +53,21 @@ pub(crate) async fn fork(leader: Leader) -> Row {
         evidence: Some("equivocation".to_owned()),
         named: vec!["guilty".to_owned(), "node/1".to_owned()],
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_with_a_forked_block_is_not_elected_over_one_that_applied_the_other() {
+    let leader = Leader::start().await.unwrap();
+    let next = leader.view().applied().last.map(|last| LogId { index: last.index + 1, ..last });
+    // Node 2 is the first to stand when the leader's port closes.
+    for (follower, value, commit) in [(2, "altered", None), (3, "committed", next)] {
+        let write = request("default", ANONYMOUS, vec![put(b"forked", value)]);
+        let payload = leader.seal(&block(vec![write]), leader.stolen.id, &leader.stolen.block);
+        leader.send(follower, Some(payload), commit).await.unwrap();
+    }
+    let cluster = leader.resign();
+
+    let ledger = cluster.client("writer").ledger("default");
+    stage::put(&ledger, "after", "a fork").await;
+    assert_eq!(ledger.get("forked", ReadOptions::new()).await.unwrap().value.unwrap().value, "committed");
 }

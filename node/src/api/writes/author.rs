@@ -1,0 +1,148 @@
+//! Completes a request with its author, and with the signature that proves it. Every replica verifies that signature when it applies
+//! the request, so nothing here confers authority.
+
+use bytes::Bytes;
+use prost::Message as _;
+use quorate_core::{
+    access::{credential_id, ed25519_key},
+    authorship::{BatchSignature, SignedMeta},
+    hardening::AdminSignature,
+    name::LedgerName,
+    precondition::Precondition,
+};
+use quorate_ledger::{block, credentials, hardening, signatures, signed_writes};
+
+use super::salts::draw;
+use crate::api::{
+    auth::caller::Caller,
+    errors::{Problem, Reason},
+    interface::Api,
+    validation::SentSignature,
+};
+
+impl Api {
+    /// A request for the sequencer, completed with its author. `once` is the idempotency key and its `not_after`.
+    pub(in crate::api) fn completed(
+        &self,
+        ledger: &LedgerName,
+        (idempotency_key, not_after): (Bytes, u64),
+        writes: Vec<block::Write>,
+        preconditions: Vec<Precondition>,
+        caller: &Caller,
+    ) -> Result<block::Request, Problem> {
+        let mut request = block::Request {
+            ledger: ledger.to_string(),
+            author: caller.name.clone(),
+            idempotency_key,
+            not_after,
+            meta: Bytes::new(),
+            meta_salt: Bytes::copy_from_slice(&draw()?),
+            preconditions: preconditions.into_iter().map(Into::into).collect(),
+            writes,
+            credential: caller.credential.map_or_else(Bytes::new, |id| Bytes::copy_from_slice(id.as_bytes())),
+        };
+        request.meta = signed_writes::author_meta(&self.view().cluster().access, &request, ledger).into();
+        Ok(request)
+    }
+
+    /// Adds the caller's signature to the metadata of a request. Returns whether there is one.
+    pub(super) fn add_signature(
+        &self,
+        request: &mut block::Request,
+        ledger: &LedgerName,
+        sent: Option<SentSignature>,
+        caller: &Caller,
+    ) -> Result<bool, Problem> {
+        let fields = match (sent, &caller.admin_signature) {
+            (Some(SentSignature::OfSigningKey(signature)), _) => {
+                request.meta = self.signed_meta(request, ledger, &signature, caller)?.into();
+                return Ok(true);
+            }
+            (_, Some(signature)) => self.admin_meta(request, ledger, signature)?,
+            (Some(SentSignature::OfBatch(signature)), None) if self.stores_signature(request, ledger) => {
+                self.batch_meta(request, ledger, signature, caller)?
+            }
+            (_, None) => return Ok(false),
+        };
+        request.meta = [&*request.meta, &fields].concat().into();
+        Ok(true)
+    }
+
+    /// Clients sign whenever they can, but a signature that no replica verifies must not be stored.
+    fn stores_signature(&self, request: &block::Request, ledger: &LedgerName) -> bool {
+        let view = self.view();
+        let access = &view.cluster().access;
+        access.has_signed_writes() && !ledger.is_registry() && !credentials::is_unsigned(access, request)
+    }
+
+    /// The field of the metadata that holds the signature of a batch.
+    fn batch_meta(
+        &self,
+        request: &block::Request,
+        ledger: &LedgerName,
+        signature: BatchSignature,
+        caller: &Caller,
+    ) -> Result<Vec<u8>, Problem> {
+        if caller.shown_key != Some(credential_id(&signature.public_key)) {
+            let problem = "it is not the key that the connection presented";
+            return Err(Reason::SignatureInvalid.of("author_signature.public_key", problem).into());
+        }
+        let origin = self.parts().node.cluster.origin.ledger(ledger);
+        let batch =
+            signed_writes::batch_signature(request, &origin, signature).ok_or_else(cannot_be_signed)?;
+        Ok(SignedMeta { batch: Some(batch), ..SignedMeta::default() }.encode_to_vec())
+    }
+
+    /// A restore invalidates the signing keys that make replicas demand a signature, but must not let logins write in their place.
+    pub(super) fn check_duty_to_sign(&self, ledger: &LedgerName, caller: &Caller) -> Result<(), Problem> {
+        let name = &caller.name;
+        if caller.issuer.is_none()
+            || ledger.is_system()
+            || !self.view().cluster().access.awaits_signing_key(name)
+        {
+            return Ok(());
+        }
+        let problem = format!(
+            "{name} had a signing key before this cluster was restored, so it must still sign: `quorate access key {name}` creates \
+             its next signing key"
+        );
+        Err(Reason::SignatureMissing.refuse(problem).into())
+    }
+
+    /// The metadata of a request that a signing key has signed.
+    fn signed_meta(
+        &self,
+        request: &block::Request,
+        ledger: &LedgerName,
+        signature: &[u8],
+        caller: &Caller,
+    ) -> Result<Vec<u8>, Problem> {
+        let view = self.view();
+        let record = caller.credential.and_then(|id| view.cluster().access.credentials().get(&id));
+        let key = record.filter(|record| record.signs).and_then(|record| ed25519_key(&record.public_key));
+        let key = key.ok_or_else(|| {
+            let problem = "the caller presented no signing key that this cluster knows: `quorate access key NAME --sign` creates one";
+            Reason::SignatureInvalid.of("signature", problem)
+        })?;
+        let statement = signatures::statement(request, self.parts().node.cluster.origin.ledger(ledger));
+        let statement = statement.ok_or_else(cannot_be_signed)?;
+        Ok(statement.meta(&key, signature).encode_to_vec())
+    }
+
+    /// The fields of the metadata that hold an administrator's signature.
+    fn admin_meta(
+        &self,
+        request: &block::Request,
+        ledger: &LedgerName,
+        signature: &AdminSignature,
+    ) -> Result<Vec<u8>, Problem> {
+        let origin = self.parts().node.cluster.origin.ledger(ledger);
+        let (meta, _) =
+            hardening::admin_meta(request, &origin, signature.clone()).ok_or_else(cannot_be_signed)?;
+        Ok(meta.encode_to_vec())
+    }
+}
+
+fn cannot_be_signed() -> Problem {
+    Reason::Malformed.refuse("such a request cannot be signed").into()
+}
