@@ -241,7 +241,7 @@ paths:
                 signer: {type: string, nullable: true, description: "A principal that must have approved each artifact, like author."}
                 author: {type: string, nullable: true, description: A principal that must have approved each artifact.}
                 signed_by:
-                  description: The IDs of signing keys, one of which must have signed an approval of each artifact.
+                  description: The IDs of keys, one of which must have signed an approval of each artifact.
                   type: array
                   nullable: true
                   items: {type: string, pattern: "^[0-9a-fA-F]{64}$"}

@@ -143,7 +143,7 @@ impl Gathering<'_> {
             let rules = self.policy.attestations.iter();
             let mut with_authors = rules.filter(|rule| rule.authors.is_some());
             let author = match with_authors.any(|rule| is_of_type(&predicate.kind, &rule.predicate_type)) {
-                true => self.ledger.provenance(index).await?.0,
+                true => Notary::new(self.ledger.clone()).author(index).await?,
                 false => None,
             };
             let signers = attestation.signers.iter().map(signer).collect();

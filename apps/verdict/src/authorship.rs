@@ -1,7 +1,11 @@
 //! Who wrote a transaction: proven by the author's signature, or reported by the leader.
 
-use quorate_core::authorship::{SignatureError, Signer};
+use std::collections::BTreeSet;
+
+use quorate_core::access::ANONYMOUS;
+use quorate_core::authorship::{SignatureError, SignedMeta, Signer};
 use quorate_core::hash::Hash;
+use quorate_core::mark::Authority;
 use quorate_core::name::{NameError, Origin};
 use quorate_core::position::LogIndex;
 use quorate_core::receipt::VerifiedReceipt;
@@ -22,6 +26,50 @@ pub enum AuthorshipError {
     },
 }
 
+/// The principal that a transaction names as its author.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Author {
+    name: String,
+    is_unsigned: bool,
+}
+
+impl Author {
+    /// Reads the verified metadata of a transaction, whose unmarked puts have this authority. Returns `None` if it is malformed.
+    pub fn read(meta: &[u8], authority: Authority) -> Option<Self> {
+        let SignedMeta { author: name, unsigned, .. } = SignedMeta::read(meta).ok()?;
+        // `anonymous` never signs, and needs no declaration. It keeps its approvals only where anybody may approve.
+        let is_unsigned = unsigned || (name == ANONYMOUS && authority == Authority::None);
+        Some(Self { name, is_unsigned })
+    }
+
+    /// The name of the principal.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Whether it is one of the `authors` of a policy. An unsigned author never is, because a leader can write in its name.
+    pub(crate) fn counts_among<'a>(&self, authors: impl IntoIterator<Item = &'a String>) -> bool {
+        !self.is_unsigned && self.is_among(authors)
+    }
+
+    fn is_among<'a>(&self, authors: impl IntoIterator<Item = &'a String>) -> bool {
+        authors.into_iter().any(|name| *name == self.name)
+    }
+}
+
+/// The end of a refusal's reason, which names those of a policy's `authors` that have written but do not count.
+pub(crate) fn unsigned_among<'a>(
+    authors: impl IntoIterator<Item = &'a String> + Copy,
+    writers: impl Iterator<Item = &'a Author>,
+) -> String {
+    let unsigned = writers.filter(|it| it.is_unsigned && it.is_among(authors));
+    let names: BTreeSet<_> = unsigned.map(Author::name).collect();
+    if names.is_empty() {
+        return String::new();
+    }
+    format!("; {} wrote without a signature, which confers no trust", Vec::from_iter(names).join(" and "))
+}
+
 /// What the transaction of a receipt put under a key, if that is shown.
 pub fn value_in<'a>(receipt: &'a VerifiedReceipt, key: &[u8]) -> Option<&'a [u8]> {
     let VerifiedReceipt::Transaction(receipt) = receipt else { return None };
@@ -34,6 +82,12 @@ pub fn signer_of(receipt: &VerifiedReceipt) -> Result<Option<Signer>, Authorship
     let origin = Origin::parse(&receipt.checkpoint().checkpoint().origin)?;
     Signer::of(receipt.transaction(), origin.ledger())
         .map_err(|source| AuthorshipError::Forged { index: receipt.transaction().index(), source })
+}
+
+/// Whether the transaction of a receipt was written with a credential that is declared unsigned.
+pub fn is_declared_unsigned(receipt: &VerifiedReceipt) -> bool {
+    let VerifiedReceipt::Transaction(receipt) = receipt else { return false };
+    receipt.transaction().meta().is_some_and(|meta| SignedMeta::read(meta).is_ok_and(|meta| meta.unsigned))
 }
 
 /// Why a transaction does not count for somebody who demands a signature by one of these keys.

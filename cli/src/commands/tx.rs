@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use quorate_client::files::write_atomically;
 use quorate_client::{Receipt, TransactionId, TransactionRecord, VerifiedReceipt};
 use quorate_core::login::LoginMeta;
-use quorate_notary::authorship::signer_of;
+use quorate_notary::authorship::{is_declared_unsigned, signer_of};
 use serde::Serialize;
 
 use crate::args::{ArchiveArgs, Global, Position};
@@ -53,6 +53,9 @@ struct Document {
     author: Option<String>,
     /// The id of the key with which the author signed.
     signed_by: Option<String>,
+    /// Present if the author's credential was declared unsigned.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    declared_unsigned: bool,
     /// The key ID of the author's login, if it logged in with a token.
     login: Option<String>,
     request_id: String,
@@ -88,6 +91,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             not_after: time::rfc3339(record.not_after),
             author: record.author.clone(),
             signed_by: signer_of(&verified)?.map(|signer| signer.key_id().to_string()),
+            declared_unsigned: is_declared_unsigned(&verified),
             login: login.map(|key| key.to_string()),
             request_id: record.request_id.to_string(),
             operations: record.operations.iter().map(Operation::of).collect(),
@@ -95,9 +99,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             verified: true,
             checkpoint: Some(Checkpoint::of(certified)),
         };
-        session
-            .output
-            .result("transaction", &document, |document| table(&record, document.signed_by.as_deref()))?;
+        session.output.result("transaction", &document, |document| table(&record, document))?;
         if let Some(key) = login {
             session.output.hint(&format!(
                 "the author logged in with a token: `quorate access logins --key {key}` shows who it was"
@@ -132,8 +134,9 @@ async fn read(
     }
 }
 
-fn table(record: &TransactionRecord, signed_by: Option<&str>) -> String {
-    let author = notary::author(record.author.as_deref(), signed_by);
+fn table(record: &TransactionRecord, document: &Document) -> String {
+    let author = notary::author(record.author.as_deref(), document.signed_by.as_deref());
+    let declared = notary::declaration(document.declared_unsigned);
     let mut table = Table::new(["OPERATION", "KEY", "REVISION", "VALUE"]);
     for operation in &record.operations {
         table.row([
@@ -144,7 +147,7 @@ fn table(record: &TransactionRecord, signed_by: Option<&str>) -> String {
         ]);
     }
     format!(
-        "index    {}\ntime     {}\nauthor   {author}\nrequest  {}\n\n{table}",
+        "index    {}\ntime     {}\nauthor   {author}{declared}\nrequest  {}\n\n{table}",
         record.index,
         time::rfc3339(record.time),
         record.request_id
@@ -176,6 +179,7 @@ mod tests {
             not_after: "2026-11-23T00:36:45.000001Z".into(),
             author: some("anonymous"),
             signed_by: None,
+            declared_unsigned: false,
             login: None,
             request_id: "cd".repeat(32),
             operations: vec![operation],

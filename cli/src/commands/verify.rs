@@ -10,7 +10,7 @@ use quorate_client::files::read_receipt;
 use quorate_client::{Checkpoint as OldCheckpoint, Hash, Receipt, ReceiptRefusal, VerifiedReceipt};
 use quorate_context::policy_files;
 use quorate_core::name::Origin;
-use quorate_notary::authorship::{not_signed_by, signer_of};
+use quorate_notary::authorship::{is_declared_unsigned, not_signed_by, signer_of};
 use quorate_notary::{Record, Status, Verdict};
 use serde::Serialize;
 
@@ -98,6 +98,9 @@ struct Document {
     author: Option<String>,
     /// The id of the key with which the author signed.
     signed_by: Option<String>,
+    /// Present if the author's credential was declared unsigned.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    declared_unsigned: bool,
     items: Vec<Item>,
     artifact: Option<Artifact>,
     verified: bool,
@@ -210,6 +213,7 @@ fn describe(args: &Args, verified: &VerifiedReceipt) -> Document {
         time: time::rfc3339(at),
         author,
         signed_by: None,
+        declared_unsigned: is_declared_unsigned(verified),
         items,
         artifact: None,
         verified: true,
@@ -284,7 +288,11 @@ fn table(document: &Document, verified: &VerifiedReceipt, membership: &str) -> S
     let what = match verified {
         VerifiedReceipt::Transaction(_) => {
             let author = notary::author(document.author.as_deref(), document.signed_by.as_deref());
-            format!("transaction {} of {origin}, {}, author {author}", document.index, document.time)
+            let declared = notary::declaration(document.declared_unsigned);
+            format!(
+                "transaction {} of {origin}, {}, author {author}{declared}",
+                document.index, document.time
+            )
         }
         VerifiedReceipt::State(_) => {
             format!("state of {origin} at size {}, {}", document.checkpoint.size, document.time)
@@ -338,6 +346,7 @@ mod tests {
             time: "t".into(),
             author: some("anonymous"),
             signed_by: None,
+            declared_unsigned: false,
             items: vec![item()],
             artifact: Some(artifact()),
             verified: true,

@@ -161,3 +161,8 @@ pub(crate) fn author(author: Option<&str>, signed_by: Option<&str>) -> String {
         None => format!("{author} (unverified, reported by the leader)"),
     }
 }
+
+/// What follows the [`author`] of a transaction.
+pub(crate) const fn declaration(is_declared_unsigned: bool) -> &'static str {
+    if is_declared_unsigned { ", declared unsigned" } else { "" }
+}

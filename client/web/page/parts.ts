@@ -102,11 +102,12 @@ export function signers({ origin, cosigners }: Checkpoint): string {
   return nodes.length > 0 ? `${nodes.length > 1 ? 'nodes' : 'node'} ${all}` : all || 'the log’s key alone'
 }
 
-export function author({ author, signedBy }: Transaction): Child {
+export function author({ author, signedBy, declaredUnsigned }: Transaction): Child {
   if (!author) return 'Not shown'
   return [
     name(author),
     signedBy ? [', signed with the key ', code(signedBy)] : ', as the leader reported; the author did not sign',
+    declaredUnsigned ? ' (declared unsigned)' : '',
   ]
 }
 

@@ -51,7 +51,7 @@ export interface Verdict extends Proof {
 export interface CheckOptions {
   /** One of these principals must have approved it. */
   authors?: string[]
-  /** One of the signing keys with these ids must have signed an approval. */
+  /** One of the keys with these IDs must have signed an approval. */
   signedBy?: string[]
   /** Its SHA-1, SHA-384 or SHA-512 in hex, so that attestations about those count too. They are computed for a file. */
   otherDigests?: string[]

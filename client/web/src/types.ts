@@ -66,6 +66,8 @@ export interface Transaction {
   author: string | null
   /** The id of the key with which the author signed. */
   signedBy: string | null
+  /** Whether the author's credential was declared unsigned. Such an author does not count for `authors`. */
+  declaredUnsigned: boolean
   operations: Operation[]
 }
 

@@ -60,7 +60,7 @@ test('a file is hashed in the browser, and each answer can be verified offline',
     assert.match(await verifyOffline(page), /: trusted/)
     await inspect(page, 'trusted')
     await choose(page, 'app-2.4.0.tar.gz')
-    await says(page, /^Untrusted\s+operator recorded.*did not sign/s, '#results')
+    await says(page, /^Untrusted\s+operator recorded.*signed with the key/s, '#results')
     assert.match(await verifyOffline(page, 4), /: untrusted/)
     await choose(page, 'never')
     await says(page, /^Unknown\s+Nobody has ever.*reports no ledger sigstore/s, '#results')

@@ -164,6 +164,16 @@ impl MemoryCluster {
         access::harden(&mut self.state());
     }
 
+    /// Records in the later transactions of a principal that its credential is declared unsigned.
+    ///
+    /// # Panics
+    /// If access control is enabled, because a node would then also refuse that principal's approvals.
+    pub fn declare_unsigned(&self, principal: &str) {
+        let mut state = self.state();
+        assert!(!state.access().is_closed(), "unsigned credentials are modelled only without access control");
+        state.unsigned.insert(principal.to_owned());
+    }
+
     /// Reports a restore that awaits acceptance, until [`Self::mark_restored`]. Only a new client is certain to notice.
     pub fn mark_restore_pending(&self) {
         self.state().prove_pending_restore();

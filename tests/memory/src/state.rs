@@ -1,6 +1,6 @@
 //! The state of the cluster: a replica that runs the transition function, the ledgers that follow it, and the injected faults.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -43,6 +43,8 @@ pub(crate) struct State {
     pub(crate) fails_after_next_commit: bool,
     /// Whether transactions are neither checked for marks nor stamped.
     pub(crate) is_before_upgrade: bool,
+    /// The principals whose credentials are declared unsigned.
+    pub(crate) unsigned: BTreeSet<String>,
     /// While a restore is pending, the fork of `_system` that proves it.
     pub(crate) pending_restore: Option<Ledger>,
     /// Wakes the calls that wait for a block or for a change of availability.
@@ -61,6 +63,7 @@ impl State {
             loses_next_response: false,
             fails_after_next_commit: false,
             is_before_upgrade: false,
+            unsigned: BTreeSet::new(),
             pending_restore: None,
             changes: watch::Sender::new(()),
             replica: Replica::empty(CACHE_BYTES),

@@ -1,5 +1,7 @@
 //! Commit and CreateLedger. The transition function validates the requests and decides their outcomes.
 
+use prost::Message as _;
+use quorate_core::authorship::SignedMeta;
 use quorate_core::name::LedgerName;
 use quorate_ledger::block::{self, Condition};
 use quorate_ledger::marks;
@@ -33,6 +35,10 @@ pub(crate) fn commit(
     if !state.is_before_upgrade && !state.is_known(&request) {
         let salt = marks::admit(state.access(), &request, &name, true, state::META_SALT);
         request.meta_salt = salt.map_err(|denial| rejected(&denial.into()))?.to_vec().into();
+    }
+    if state.unsigned.contains(author) {
+        let meta = SignedMeta { author: author.to_owned(), unsigned: true, ..SignedMeta::default() };
+        request.meta = meta.encode_to_vec().into();
     }
     access::sign(state.access(), &name, &mut request);
     let (index, known) = index_of(state.submit(request))?;

@@ -91,7 +91,8 @@ impl Powers {
             if key.is_none() {
                 self.check_declared(transaction, unsigned)?;
             }
-            self.check_roles(case, key.is_some() && !unsigned)?;
+            // An erasure from the audit trail needs an administrator key, so replicas disregard its declaration.
+            self.check_roles(case, key.is_some() && (!unsigned || ledger.is_system()))?;
         }
         Ok(key.is_some())
     }
@@ -177,7 +178,7 @@ impl Powers {
         if is_flagged { Ok(()) } else { Err(Violation::Concealed(transaction.shown_author())) }
     }
 
-    /// Checks the author's right to write, and the stamp, which no signature covers.
+    /// Checks the author's rights to write and to lift, and the stamp, which no signature covers.
     fn check_roles(&self, case: &Case<'_>, is_proven: bool) -> Result<(), Violation> {
         let Case { ledger, transaction, registrations, .. } = *case;
         let stamp = transaction.stamp.ok_or(Violation::Unstamped)?;
@@ -189,6 +190,9 @@ impl Powers {
                 grant.allows(Right::Write, ledger) && seal::prefix_covers(&grant.key_prefix, &write.key)
             };
             case.require(allows, || changing(&write.key))?;
+        }
+        for key in case.protected_keys() {
+            case.require(|grant| grant.allows(Right::Lift, ledger), || changing(key))?;
         }
         match stamp {
             Stamp::Ordinary => Ok(()),

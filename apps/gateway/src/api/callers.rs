@@ -121,7 +121,7 @@ fn bearer_key(headers: &HeaderMap) -> Result<Option<ApiKey>, Problem> {
         parts.ok_or_else(|| unauthenticated("expected the header `Authorization: Bearer API_KEY`"))?;
     let key: ApiKey = token.parse().map_err(unauthenticated)?;
     if key.is_signing_key() {
-        let detail = "a gateway refuses signing keys, because it could sign with them; replace this key, and send an ordinary API key";
+        let detail = "a gateway refuses signing keys, because only their holder may be able to sign with them; replace this key, and send an ordinary API key";
         return Err(Problem::new(StatusCode::FORBIDDEN, "signing_key", detail));
     }
     Ok(Some(key))

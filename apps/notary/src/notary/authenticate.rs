@@ -23,7 +23,7 @@ pub struct Requirements {
     pub signer: Option<String>,
     /// A principal that must have approved the artifact.
     pub author: Option<String>,
-    /// The ids of signing keys, one of which must have signed an approval. If empty, no signature is required.
+    /// The IDs of keys, one of which must have signed an approval. If empty, no signature is required.
     pub signed_by: Vec<Hash>,
     /// Requires an SBOM and a record of each component, and lists the components as findings.
     pub components: bool,

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt as _, TryStreamExt as _};
-use quorate_client::{Authority, LogIndex, Micros, Signer, VerifiedReceipt};
+use quorate_client::{Authority, LogIndex, Micros, Receipt, Signer, VerifiedReceipt};
 use quorate_core::hash::{Hash, sha256};
 use quorate_core::login::LoginMeta;
-use quorate_verdict::authorship::{signer_of, value_in};
+use quorate_verdict::authorship::{Author, signer_of, value_in};
 use quorate_verdict::gate::{ApprovalRule, Components, GatePolicy, Login, Support, Writer};
 use quorate_verdict::rule::{Contents, Document, Profile};
 use quorate_verdict::{Artifact, Kind, Review, TrustedRecord};
@@ -20,7 +20,7 @@ const TRANSACTIONS_IN_FLIGHT: usize = 8;
 /// Who wrote a transaction, as far as the policy needs to know.
 #[derive(Default)]
 struct Authorship {
-    author: Option<String>,
+    author: Option<Author>,
     time: Micros,
     login: Option<Login>,
     signed: Option<(Signer, VerifiedReceipt)>,
@@ -56,6 +56,12 @@ impl Notary {
         Ok(())
     }
 
+    /// Reads the author of a transaction, for the `authors` of a policy.
+    pub async fn author(&self, index: LogIndex) -> Result<Option<Author>, Error> {
+        let (_, receipt) = self.ledger.transaction_without_values(index).await?;
+        Ok(author_in(&receipt))
+    }
+
     /// Fills in [`Support::writers`] for each review.
     pub async fn add_writers(
         &self,
@@ -86,6 +92,12 @@ impl Notary {
     }
 }
 
+/// The client must have verified the receipt. It has no salt if the metadata is not shown.
+fn author_in(receipt: &Receipt) -> Option<Author> {
+    let salt = receipt.extra().meta_salt.as_slice().try_into().ok()?;
+    Author::read(&receipt.extra().meta, Authority::of_unmarked(salt))
+}
+
 impl Authorship {
     async fn read(
         notary: &Notary,
@@ -96,10 +108,11 @@ impl Authorship {
         if rules.iter().any(|rule| !rule.authors.is_empty()) {
             let (transaction, receipt) = notary.ledger.transaction_without_values(index).await?;
             // An author does not count if it is unknown whether it has other principals.
-            if let (Some(author), Some(meta)) = (transaction.author, LoginMeta::read(&receipt.extra().meta)) {
+            if let (Some(author), Some(meta)) = (author_in(&receipt), LoginMeta::read(&receipt.extra().meta))
+            {
                 authorship.login = Hash::try_from(&*meta.key_id).ok().map(|key_id| Login {
                     key_id,
-                    author: author.clone(),
+                    author: author.name().to_owned(),
                     other_principals: meta.other_principals,
                     person: Err(people::NOT_READ),
                 });

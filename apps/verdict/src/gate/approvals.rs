@@ -1,6 +1,6 @@
 //! Counts the distinct parties that have approved an artifact since it was last untrusted.
 //!
-//! An approval is a trusted record by a listed principal or signing key, or a signature by a listed Sigstore signer that is in the
+//! An approval is a trusted record by a listed principal or key, or a signature by a listed Sigstore signer that is in the
 //! log or proven by the signer's trusted root.
 //!
 //! Approvals that share a name or a key count once, so one party cannot meet the count by writing twice, by being listed under
@@ -59,12 +59,12 @@ impl ApprovalRule {
     }
 
     fn by_record(&self, artifact: &Artifact, record: &TrustedRecord, writer: &Writer) -> Option<Approval> {
-        let is_listed = writer.author.as_ref().is_some_and(|author| self.authors.contains(author))
+        let is_listed = writer.author.as_ref().is_some_and(|author| author.counts_among(&self.authors))
             || writer.signing_key.as_ref().is_some_and(|(_, id)| self.keys.contains(id));
         let of_key =
             writer.signing_key.iter().flat_map(|(principal, id)| [principal.clone(), id.to_string()]);
         is_listed.then(|| Approval {
-            party: writer.author.iter().cloned().chain(of_key).collect(),
+            party: writer.author.iter().map(|author| author.name().to_owned()).chain(of_key).collect(),
             covers_manifest: names_manifest(record, artifact),
             login: writer.login.clone(),
         })

@@ -7,6 +7,7 @@ use super::decision::{Refusal, Rule};
 use super::policy::{AttestationRule, Components, GatePolicy};
 use super::support::{Attested, Signer, Support};
 use crate::artifact::Kind;
+use crate::authorship::unsigned_among;
 use crate::predicate::is_of_type;
 use crate::rule::{Contents, Document, Origin, Profile};
 
@@ -56,7 +57,9 @@ impl AttestationRule {
                         "store one with `quorate attest`; `quorate inspect` shows why the signers of the stored ones do not count"
                     }
                 };
-                (format!("it has no attestation of type {kind} {}", self.sources()), next)
+                let writers = candidates.iter().filter_map(|attested| attested.author.as_ref());
+                let unsigned = unsigned_among(self.authors.as_deref().unwrap_or_default(), writers);
+                (format!("it has no attestation of type {kind} {}{unsigned}", self.sources()), next)
             }
         };
         Some(Refusal::new(Rule::Attestations, name, reason, next))
@@ -67,7 +70,7 @@ impl AttestationRule {
             Some(names) => names.iter().any(|name| signer.is_registered_as(name)),
             None => self.authors.is_none() && !signer.names.is_empty(),
         };
-        let is_by_author = self.authors.iter().flatten().any(|name| author.as_ref() == Some(name));
+        let is_by_author = author.as_ref().is_some_and(|it| it.counts_among(self.authors.iter().flatten()));
         (is_by_author || signers.iter().any(is_accepted)) && !signers.iter().any(|signer| signer.is_untrusted)
     }
 

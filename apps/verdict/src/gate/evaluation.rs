@@ -7,6 +7,7 @@ use super::attestations::retraction;
 use super::decision::{Decision, Refusal, Rule};
 use super::policy::{Action, ApprovalRule, Components, GatePolicy};
 use super::support::{Endorsement, Support};
+use crate::authorship::unsigned_among;
 use crate::rule::{Contents, Document, MAX_DEPTH, Origin, Profile};
 use crate::{Assessment, Kind, Outcome, Review, Verdict, shell_word};
 
@@ -230,7 +231,10 @@ impl Requirements<'_> {
             let was_reset = self.review.background.reset_at.is_some();
             let since = if was_reset { " since it was last withdrawn" } else { "" };
             let doubt = doubt.map_or_else(String::new, |why| format!("; some count as one, because {why}"));
-            let reason = format!("it has {found} of {} required approvals{since}{doubt}", rule.count);
+            let writers = self.support.writers.values().filter_map(|writer| writer.author.as_ref());
+            let unsigned = unsigned_among(&rule.authors, writers);
+            let reason =
+                format!("it has {found} of {} required approvals{since}{doubt}{unsigned}", rule.count);
             let next = format!("have it notarized or signed by: {}", rule.missing(&approvals));
             decision.refusals.push(Refusal::new(Rule::Approvals, &decision.name, reason, next));
         }

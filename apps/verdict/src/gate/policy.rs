@@ -84,7 +84,7 @@ pub struct ApprovalRule {
     pub count: usize,
     /// The principals whose records count.
     pub authors: BTreeSet<String>,
-    /// The ids of the signing keys whose records count.
+    /// The IDs of the keys whose signed records count.
     #[serde(deserialize_with = "key_ids")]
     pub keys: BTreeSet<Hash>,
     /// The Sigstore signers whose signatures count.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use quorate_core::hash::Hash;
 use quorate_core::position::{LogIndex, Micros};
 
+use crate::authorship::Author;
 use crate::predicate::Predicate;
 use crate::verdict::Verdict;
 
@@ -36,7 +37,7 @@ pub struct Endorsement {
 #[derive(Debug, Clone)]
 pub struct Writer {
     /// The principal, if the policy asks.
-    pub author: Option<String>,
+    pub author: Option<Author>,
     /// The principal and the ID of the key that signed this very record.
     pub signing_key: Option<(String, Hash)>,
     /// Its login, if it used one.
@@ -90,7 +91,7 @@ pub struct Attested {
     /// Those whose signatures are valid.
     pub signers: Vec<Signer>,
     /// The principal that stored it, if the policy asks.
-    pub author: Option<String>,
+    pub author: Option<Author>,
 }
 
 /// The maker of a Sigstore signature.

@@ -278,7 +278,7 @@ impl Facts {
     pub(super) fn search_with(&self, artifact: &Artifact, exempt: &[Hash], needs: &mut Needs) -> Search<'_> {
         let mut search = self.view.search(artifact);
         needs.keys.extend(search.missing.iter().map(Slot::to_string));
-        search.add_cover(self.ranges.cover(&search.packages(), exempt, &mut needs.keys));
+        search.add_cover(self.ranges.cover(&search.packages(artifact), exempt, &mut needs.keys));
         search
     }
 

@@ -56,8 +56,7 @@ fn policy(question: &Question) -> Outcome<GatePolicy> {
     }
     if let Some(ids) = &question.signed_by {
         let keys = ids.iter().map(|id| Hash::from_hex(id)).collect::<Result<_, _>>();
-        let keys =
-            keys.map_err(|_| Stop::input("signedBy: expected the ids of signing keys, of 64 hex digits"))?;
+        let keys = keys.map_err(|_| Stop::input("signedBy: expected key IDs of 64 hex digits"))?;
         policy.approvals.push(ApprovalRule { keys, ..ApprovalRule::default() });
     }
     Ok(policy)

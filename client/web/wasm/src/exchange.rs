@@ -49,7 +49,7 @@ pub(crate) struct Question {
     pub(crate) is_restore_settled: bool,
     /// The principals, one of which must have approved the artifact.
     pub(crate) authors: Option<Vec<String>>,
-    /// The ids of the signing keys, one of which must have signed an approval.
+    /// The IDs of the keys, one of which must have signed an approval.
     pub(crate) signed_by: Option<Vec<String>>,
 }
 

@@ -15,6 +15,7 @@ use quorate_core::mark::Mark;
 use quorate_core::name::LedgerName;
 use quorate_core::position::{LogIndex, Revision};
 use quorate_keys::registry::ATTESTATION;
+use quorate_verdict::authorship::Author;
 use quorate_verdict::gate::Writer;
 use quorate_verdict::rule::{Content, Facts, Needs, ParsedFile, Profile, RecordScan, Write};
 use quorate_verdict::{Artifact, GatePolicy, Identity, Review, StoredFile, Support};
@@ -72,7 +73,7 @@ enum Read {
     Records { scan: usize, cursor: Cursor },
     File { file: StoredFile, parts: Vec<Bytes> },
     Provenance(LogIndex),
-    // If the signing key is wanted, `signed` has the key of the record and the SHA-256 of its value.
+    // If the signer is wanted, `signed` has the key of the record and the SHA-256 of its value.
     Writer { index: LogIndex, signed: Option<(String, Hash)> },
 }
 
@@ -374,7 +375,8 @@ fn writer(
             signer.filter(|_| is_signed).map(|signer| (signer.author().to_owned(), signer.key_id()));
     }
     // An author does not count if it is unknown whether it has other principals.
-    let author = author_of(transaction).filter(|_| transaction.meta().and_then(LoginMeta::read).is_some());
+    let meta = transaction.meta().filter(|meta| LoginMeta::read(meta).is_some());
+    let author = meta.zip(transaction.unmarked_authority()).and_then(|(meta, held)| Author::read(meta, held));
     Ok(Writer { author, signing_key, login: None })
 }
 

@@ -3,7 +3,7 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use quorate_core::answer::{IncludedOperation, IncludedTransaction, Reading};
-use quorate_core::authorship::Signer;
+use quorate_core::authorship::{SignedMeta, Signer};
 use quorate_core::name::LedgerName;
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::{LogIndex, Micros};
@@ -77,6 +77,7 @@ pub(crate) fn revision(write: HistoryEntry) -> Value {
 /// Verifies the author's signature too, if there is one.
 pub(crate) fn transaction(included: &IncludedTransaction, ledger: &LedgerName) -> Outcome<Value> {
     let signer = Signer::of(included, ledger).map_err(Stop::unverified)?;
+    let meta = included.meta().and_then(|meta| SignedMeta::read(meta).ok());
     let operation = |shown: &IncludedOperation| {
         object! {
             kind: shown.operation().kind.to_string(),
@@ -90,6 +91,7 @@ pub(crate) fn transaction(included: &IncludedTransaction, ledger: &LedgerName) -
         time: millis(included.leaf().time),
         author: author_of(included),
         signedBy: signer.map(|signer| signer.key_id().to_string()),
+        declaredUnsigned: meta.is_some_and(|meta| meta.unsigned),
         operations: included.operations().iter().map(operation).collect::<Value>()
     })
 }
