@@ -5,7 +5,7 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc,
+        Arc, Mutex,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -60,6 +60,8 @@ struct Inner {
     callers: BTreeMap<NodeId, Caller>,
     /// Whether a block was altered already.
     lied: AtomicBool,
+    /// The response to requests for a read position. Without one, they are passed on.
+    read_position: Mutex<Option<pb::LogId>>,
 }
 
 impl Between {
@@ -67,7 +69,13 @@ impl Between {
     #[must_use]
     pub fn new(lie: Lie, from_height: u64, follower: NodeId, callers: Vec<Caller>) -> Self {
         let callers = callers.into_iter().map(|caller| (caller.stolen.id, caller)).collect();
-        Self(Arc::new(Inner { lie, from_height, follower, callers, lied: AtomicBool::new(false) }))
+        let (lied, read_position) = (AtomicBool::new(false), Mutex::default());
+        Self(Arc::new(Inner { lie, from_height, follower, callers, lied, read_position }))
+    }
+
+    /// Responds to requests for a read position as a leader does, until it is called with `None`.
+    pub fn serve_reads_at(&self, position: Option<pb::LogId>) {
+        *self.0.read_position.lock().expect("no holder panics") = position;
     }
 
     fn caller(&self, peer: NodeId) -> Result<&Caller, Refusal> {
@@ -230,7 +238,16 @@ impl RaftHandler for Between {
     }
 
     fn read_index(&self, peer: u64, request: pb::ReadIndexRequest) -> RaftAnswer<'_, pb::ReadIndexResponse> {
-        self.pass_on(peer, |peers, follower| peers.read_index(follower, request))
+        let Some(position) = *self.0.read_position.lock().expect("no holder panics") else {
+            return self.pass_on(peer, |peers, follower| peers.read_index(follower, request));
+        };
+        let result = Some(pb::read_index_response::Result::ReadLogId(position));
+        future::ready(Ok(pb::ReadIndexResponse {
+            envelope: back(request.envelope.as_ref()),
+            result,
+            term: None,
+        }))
+        .boxed()
     }
 
     fn transfer_leader(

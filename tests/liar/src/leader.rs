@@ -10,6 +10,7 @@ use futures::{StreamExt as _, future::join_all, stream};
 use prost::Message as _;
 use quorate_core::{
     block::BlockKey,
+    login::Attestation,
     position::{NodeId, Term},
 };
 use quorate_ledger::{apply::apply, block::Block, outcome::RequestOutcome};
@@ -53,6 +54,7 @@ pub struct Leader {
     sender: Sender,
     state: StateStore,
     heartbeats: JoinSet<()>,
+    peer_handler: Between,
     _peer_port: JoinSet<()>,
 }
 
@@ -114,11 +116,19 @@ impl Leader {
         let peers =
             Peers::new(stolen.identity(), stolen.towards_nodes(Clock::system().now())?, MESSAGE_BYTES);
         stolen.cluster.peers().iter().for_each(|(node, address)| peers.learn_address(*node, address));
-        let peer_port = open_peer_port(&stolen, &peers).await?;
+        let peer_handler = Between::new(Lie::None, 0, stolen.id, Vec::new());
+        let peer_port = open_peer_port(&stolen, &peers, peer_handler.clone()).await?;
         let cluster_id = Bytes::copy_from_slice(stolen.cluster.id.as_bytes());
         let sender = Sender { peers, cluster_id, vote: pb::Vote { term: 0, node_id: 1, committed: true } };
-        let mut leader =
-            Self { cluster, stolen, sender, state, heartbeats: JoinSet::new(), _peer_port: peer_port };
+        let mut leader = Self {
+            cluster,
+            stolen,
+            sender,
+            state,
+            heartbeats: JoinSet::new(),
+            peer_handler,
+            _peer_port: peer_port,
+        };
         leader.take_over().await?;
         Ok(leader)
     }
@@ -213,6 +223,20 @@ impl Leader {
         self.sender.append_to(to, last, entry.as_slice(), commit).await
     }
 
+    /// Asks a follower to attest a login, and returns its attestation or why it refuses.
+    pub async fn ask_to_attest(
+        &self,
+        to: u64,
+        request: pb::AttestLoginRequest,
+    ) -> Result<Attestation, String> {
+        // The follower first waits for the leader's read position.
+        self.peer_handler.serve_reads_at(self.view().applied().last.map(Into::into));
+        let response = self.sender.peers.attest_login(NodeId::new(to), request).await;
+        self.peer_handler.serve_reads_at(None);
+        let pb::AttestLoginResponse { signature, refusal, .. } = response.expect("the follower responds");
+        if signature.is_empty() { Err(refusal) } else { Ok(Attestation { node_id: to, signature }) }
+    }
+
     /// Falls silent, and leaves the cluster to the honest nodes.
     pub fn resign(self) -> Cluster {
         self.cluster
@@ -284,10 +308,9 @@ impl Leader {
 }
 
 /// Followers replace a leader at once if its port is closed. This one refuses every call instead.
-async fn open_peer_port(stolen: &Stolen, peers: &Peers) -> Result<JoinSet<()>, Failure> {
+async fn open_peer_port(stolen: &Stolen, peers: &Peers, refuser: Between) -> Result<JoinSet<()>, Failure> {
     let security = stolen.towards_nodes(Clock::system().now())?.listening();
     let port = listen("liar", &stolen.config.listen.peer.to_string(), security, Limits::default()).await?;
-    let refuser = Between::new(Lie::None, 0, stolen.id, Vec::new());
     let node = HandlerSlot::default();
     node.fill(refuser.clone());
     let handlers = Handlers { admission: Arc::new(refuser), node, versions: peers.versions() };

@@ -12,6 +12,7 @@ use prost::Message as _;
 use quorate_core::{
     checkpoint::Checkpoint,
     hash::{Hash, sha256},
+    mark::Stamp,
     position::{BlockHeight, Micros},
 };
 use quorate_ledger::{
@@ -171,7 +172,7 @@ fn make_up(store: &StateStore) -> Result<(), Failure> {
         not_after: now.saturating_add(VALID_US),
         meta: meta.encode_to_vec().into(),
         credential: Bytes::new(),
-        meta_salt: Bytes::from_static(&[7; 16]),
+        meta_salt: Stamp::Ordinary.apply([7; 16]).to_vec().into(),
         preconditions: Vec::new(),
         writes: vec![Write { key: Bytes::from_static(b"k"), put: Some(put), erase: None }],
     };

@@ -22,23 +22,30 @@ use crate::support::{
 
 const SIGNED_LEDGER: &str = "accepts only signed writes";
 
-fn origin_of(request: &Request) -> Origin {
+pub(super) fn origin_of(request: &Request) -> Origin {
     origin().ledger(&LedgerName::new(&request.ledger).unwrap())
 }
 
-fn append_meta(request: Request, fields: &impl prost::Message) -> Request {
+pub(super) fn append_meta(request: Request, fields: &impl prost::Message) -> Request {
     Request { meta: [&*request.meta, &fields.encode_to_vec()].concat().into(), ..request }
 }
 
 pub(super) fn admin_signed(cluster: &Cluster, key: Key, ledger: &str, write: Write) -> Request {
-    let request = cluster.request(ledger, key.1, vec![write]);
+    sign_singly(key, cluster.request(ledger, key.1, vec![write]))
+}
+
+/// Adds an [`AdminSignature`], which covers one request.
+pub(super) fn sign_singly(key: Key, request: Request) -> Request {
     let origin = origin_of(&request);
     let (meta, subject) = admin_meta(&request, &origin, AdminSignature::default()).unwrap();
     append_meta(request, &AdminMeta { signature: Some(key.sign(&origin, START, &subject)), ..meta })
 }
 
 pub(super) fn build_signed(cluster: &Cluster, write: Write) -> Request {
-    let request = cluster.request("releases", BUILD.1, vec![write]);
+    sign_with_signing_key(cluster.request("releases", BUILD.1, vec![write]))
+}
+
+pub(super) fn sign_with_signing_key(request: Request) -> Request {
     let statement = signatures::statement(&request, origin_of(&request)).unwrap();
     let meta = statement.meta(&ed25519_key(&BUILD.public()).unwrap(), &BUILD.author_key().sign(&statement));
     Request { meta: meta.encode_to_vec().into(), credential: BUILD.id(), ..request }

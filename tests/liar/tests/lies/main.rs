@@ -253,6 +253,7 @@ async fn table_of_what_nodes_refuse() {
 async fn table_of_what_a_dishonest_leader_proposes() {
     let mut leader = quorate_liar::leader::Leader::start().await.unwrap();
     let mut rows = leader::raft::snapshots(&leader).await;
+    rows.extend(leader::writes::all(&leader).await);
     rows.extend(leader::transactions::all(&leader).await);
     rows.push(leader::uncommitted::false_commit(&mut leader).await);
     rows.extend(leader::raft::entries(&mut leader).await);

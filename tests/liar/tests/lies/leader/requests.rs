@@ -8,6 +8,7 @@ use quorate_core::{
     access::{ANONYMOUS, CLUSTER},
     hardening::{ADMIN_SIGNATURE_KEY, AdminSignature, RecordWrite, records_subject},
     hash::Hash,
+    mark::Stamp,
     name::{LedgerName, Origin},
     nodes::{NodeRecord, node_key},
     position::{NodeId, Revision},
@@ -30,6 +31,8 @@ pub(super) const ADMINISTRATOR: &str = "operator/operator.key";
 /// A key that the leader has.
 pub(super) const OWN_KEY: &str = "node-1/tls/peer.key";
 
+pub(super) const UNSIGNED_WRITE: &str = "requires every write to be signed";
+
 const SALT: Bytes = Bytes::from_static(&[7; 16]);
 
 pub(super) fn now() -> u64 {
@@ -43,6 +46,10 @@ pub(super) fn put(key: &[u8], value: impl Into<Bytes>) -> Write {
 
 pub(super) fn record(key: &[u8], record: &impl Message) -> Write {
     put(key, record.encode_to_vec())
+}
+
+pub(super) fn cluster_id(leader: &Leader) -> Bytes {
+    Bytes::copy_from_slice(leader.stolen.cluster.id.as_bytes())
 }
 
 pub(super) fn ledger_record(leader: &Leader, name: &str) -> LedgerRecord {
@@ -68,6 +75,10 @@ pub(super) fn with_next_set(leader: &Leader, node: NodeRecord) -> Vec<Write> {
     vec![node_write(&node), record(COSIGNERS_KEY, &leader.view().cluster().registry.with(node).next_set())]
 }
 
+pub(super) fn stamp(stamp: Stamp) -> Bytes {
+    stamp.apply([7; 16]).to_vec().into()
+}
+
 /// A request with a new idempotency key.
 pub(super) fn request(ledger: &str, author: &str, writes: Vec<Write>) -> Request {
     static NEXT: AtomicU64 = AtomicU64::new(0);
@@ -77,7 +88,7 @@ pub(super) fn request(ledger: &str, author: &str, writes: Vec<Write>) -> Request
         idempotency_key: NEXT.fetch_add(1, Ordering::Relaxed).to_string().into(),
         not_after: now() + 300_000_000,
         meta: TransactionMeta { author: author.to_owned() }.encode_to_vec().into(),
-        meta_salt: SALT,
+        meta_salt: stamp(Stamp::Ordinary),
         writes,
         ..Request::default()
     }
@@ -91,7 +102,7 @@ pub(super) fn block(requests: Vec<Request>) -> Block {
     Block { time: now(), requests, genesis: None }
 }
 
-fn signing_key(leader: &Leader, file: &str) -> std::sync::Arc<dyn rustls::sign::SigningKey> {
+pub(super) fn signing_key(leader: &Leader, file: &str) -> std::sync::Arc<dyn rustls::sign::SigningKey> {
     any_supported_type(&PrivateKeyDer::from_pem_file(leader.cluster.path().join(file)).unwrap()).unwrap()
 }
 
@@ -130,14 +141,19 @@ pub(super) fn approved(leader: &Leader, request: Request) -> Request {
     signed_as(leader, request, ADMINISTRATOR, ADMINISTRATOR)
 }
 
-/// Proposes a request, and waits until the honest nodes have certified the same outcome.
-async fn outcome(leader: &Leader, attempt: Request) -> RequestOutcome {
+/// Proposes requests in one block, and waits until the honest nodes have certified the same outcomes.
+pub(super) async fn outcomes(leader: &Leader, mut attempts: Vec<Request>) -> Vec<RequestOutcome> {
     // A rejection leaves no leaf, so an ordinary write shows that the honest nodes have applied the block.
-    let marker = request("default", ANONYMOUS, vec![put(b"marker", "")]);
-    let mut outcomes = leader.propose(&block(vec![attempt, marker])).await.unwrap();
-    assert!(matches!(outcomes[1], RequestOutcome::Committed(_)), "{outcomes:?}");
+    attempts.push(request("default", ANONYMOUS, vec![put(b"marker", "")]));
+    let mut outcomes = leader.propose(&block(attempts)).await.unwrap();
+    let marker = outcomes.pop();
+    assert!(matches!(marker, Some(RequestOutcome::Committed(_))), "{marker:?}");
     leader.certified().await.unwrap();
-    outcomes.remove(0)
+    outcomes
+}
+
+async fn outcome(leader: &Leader, attempt: Request) -> RequestOutcome {
+    outcomes(leader, vec![attempt]).await.remove(0)
 }
 
 pub(super) async fn commit(leader: &Leader, request: Request) {

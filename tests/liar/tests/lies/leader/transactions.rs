@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use prost::Message as _;
 use quorate_core::{
     access::{ANONYMOUS, Grant, OPERATOR, Role, credential_id},
@@ -16,7 +15,7 @@ use quorate_core::{
 };
 use quorate_ledger::{
     block::{Block, Genesis, Request, Write},
-    features::HARDENING,
+    features::SIGNED_WRITES,
     system::{self as records, FreezeRecord, FreezeState},
 };
 use quorate_liar::{
@@ -25,8 +24,8 @@ use quorate_liar::{
 };
 
 use super::requests::{
-    ADMINISTRATOR, OWN_KEY, approved, block, commit, creation, ledger_record, node, node_write, now,
-    public_key, put, record, rejected, request, row, signed_as, system, with_next_set,
+    ADMINISTRATOR, OWN_KEY, UNSIGNED_WRITE, approved, block, cluster_id, commit, creation, ledger_record,
+    node, node_write, now, public_key, put, record, rejected, request, row, signed_as, system, with_next_set,
 };
 
 const UNSIGNED: &str = "requires an administrator's signature";
@@ -75,10 +74,8 @@ async fn wait_for_purges(leader: &Leader) {
 /// Tries a request unsigned, self-signed, forged and replayed. It succeeds once, with the administrator's signature, which shows
 /// that nothing but authority was missing.
 async fn without_authority(leader: &Leader, lie: &'static str, request: Request) -> Row {
-    let [unsigned, unlisted] = match request.ledger.as_str() {
-        "signed" => ["accepts only signed writes"; 2],
-        _ => [UNSIGNED, "is not an administrator key"],
-    };
+    let unsigned = if request.ledger == "signed" { UNSIGNED_WRITE } else { UNSIGNED };
+    let unlisted = "is not an administrator key";
     let row = rejected(leader, lie, request.clone(), unsigned).await;
     rejected(leader, lie, signed_as(leader, request.clone(), OWN_KEY, OWN_KEY), unlisted).await;
     rejected(leader, lie, signed_as(leader, request.clone(), OWN_KEY, ADMINISTRATOR), "does not verify")
@@ -87,10 +84,6 @@ async fn without_authority(leader: &Leader, lie: &'static str, request: Request)
     commit(leader, genuine.clone()).await;
     rejected(leader, lie, Request { idempotency_key: "replay".into(), ..genuine }, OTHER_CHANGE).await;
     row
-}
-
-fn cluster_id(leader: &Leader) -> Bytes {
-    Bytes::copy_from_slice(leader.stolen.cluster.id.as_bytes())
 }
 
 fn freeze(name: &str) -> Write {
@@ -158,7 +151,7 @@ fn other_records(leader: &Leader) -> Vec<(&'static str, Vec<Write>)> {
         ("the settings", vec![record(records::SETTINGS_KEY, &settings)]),
         (
             "the features in use",
-            vec![record(records::FEATURES_KEY, &records::FeaturesRecord { newest: HARDENING })],
+            vec![record(records::FEATURES_KEY, &records::FeaturesRecord { newest: SIGNED_WRITES })],
         ),
         ("a freeze", vec![freeze("old")]),
         ("a drop", vec![record(&dropped_key(&name), &dropped)]),
@@ -186,6 +179,11 @@ fn never_signed(leader: &Leader) -> Vec<(&'static str, Request, &'static str)> {
     let token = [records::TokenId::first_key(Micros::new(now() + 120_000_000)), vec![b'a'; 64]].concat();
     let extended = [ledger_record(leader, "newer").encode_to_vec(), b"\xf8\x01\x01".to_vec()].concat();
     vec![
+        (
+            "an anonymous write to a signed ledger",
+            request("signed", ANONYMOUS, vec![put(b"k", "v")]),
+            "accepts only signed writes",
+        ),
         ("its own key as an administrator key", self_listed, "is not an administrator key"),
         unsigned("deleting the hardening", deletion),
         unsigned("the removal of a peer", node_write(&node(leader, 2).in_state(NodeState::Leaving))),
