@@ -98,6 +98,8 @@ func TestAClientFollowsAChangeOfTheAuthority(t *testing.T) {
 	restartAndWrite()
 
 	c.Run("certificates", "renew", "--authority", c.Path("new/authority"), "--within", "1000", c.Path("operator"))
+	c.Run("hardening", "add-key", c.Path("operator/operator.crt"),
+		"--cert", c.Path("operator/previous.crt"), "--cert-key", c.Path("operator/previous.key"))
 	trust(c.Read("new/authority/authority.crt"))
 	restartAndWrite()
 

@@ -119,7 +119,8 @@ func TestALoginIsRenewedOnceAndChoosesItsPrincipal(t *testing.T) {
 
 	// Each continues with the refresh token that the other has saved.
 	editState(t, home, map[string]any{"renew_at": 0, "later_release": "kept"})
-	equal(t, put(t, openFromEnvironment(t, name, quorate.WithPrincipal("b"+name)), "k", "v").Author, "b"+name)
+	chosen := put(t, openFromEnvironment(t, name, quorate.WithPrincipal("b"+name)), "k", "v")
+	equal(t, []any{chosen.Author, chosen.SignedBy != ""}, []any{"b" + name, true})
 	equal(t, editState(t, home, map[string]any{"renew_at": 0})["later_release"], "kept")
 	run("put", "k", "v", "--ledger", name)
 	equal(t, p.counts(), [2]int{4, 0})

@@ -32,11 +32,11 @@ func (r *signedRequest) sign(credentials *keyring.Credentials) error {
 		r.bySigningKey = key.Sign(r.Message())
 	} else if signer := credentials.Signer; signer != nil {
 		nonce := randomBytes(formats.NonceLen)
-		signature, err := signer.Sign(r.SingleMessage(nonce))
+		signature, path, err := signer.Sign(r.BatchLeaf(nonce))
 		if err != nil {
 			return fmt.Errorf("signing the transaction: %w", err)
 		}
-		r.byOtherKey = &pb.AuthorSignature{PublicKey: signer.PublicKey, Signature: signature, Nonce: nonce}
+		r.byOtherKey = &pb.AuthorSignature{PublicKey: signer.PublicKey, Signature: signature, Nonce: nonce, Path: path}
 	}
 	r.signer = credentials.Signer
 	return nil

@@ -160,7 +160,7 @@ func TestAPIKeys(t *testing.T) {
 	ctx, name := t.Context(), "writer-"+ledger.Name()
 	writer, auditor := newKey(t, c, ledger, name, "writer"), newKey(t, c, ledger, "auditor-"+ledger.Name(), "auditor")
 	committed := put(t, writer, "k", "v")
-	equal(t, committed.Author+committed.SignedBy, name)
+	equal(t, committed.Author, name)
 	wantError(t, errorOf(auditor.Put(ctx, "k", nil)), quorate.ErrDenied, "")
 	wantError(t, errorOf(auditor.Transaction(ctx, committed.Index)), quorate.ErrDenied, "")
 	seen := must(take(auditor.Subscribe(ctx, 0, quorate.WithoutValues()), 1)).or(t)[0]

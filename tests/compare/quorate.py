@@ -16,19 +16,22 @@ from typing import Any
 from machine import Member, Party, Run, free_ports, port_of, require_free, run_json, say, until
 from shares import of_all_cores
 
+# Who sends the load: an anonymous client without access control, a client with an API key, or one with a signing key.
+WRITERS = ("unsigned", "signed", "signing-key")
+
 
 class Quorate(Party):
-    """A cluster as `quorate init` makes it, with the configuration that it writes."""
+    """A cluster as `quorate init` makes it, with the configuration that it writes, and a client with an API key."""
 
     name = "Quorate"
-    settings = "as `quorate init` writes them: every answer synced on a majority, TLS everywhere"
+    settings = "as `quorate init` writes them: every write signed with an API key and synced on a majority, TLS everywhere"
     # A node with many keys takes long to start.
     start_limit_s = 600
 
-    def __init__(self, program: pathlib.Path, folder: pathlib.Path, nodes: int = 3, apart: bool = False, closed: bool = False,
-                 hardened: bool = False, under: Sequence[str] = (), copy_of: pathlib.Path | None = None) -> None:
-        """`apart`: the nodes on the first half of the cores, the load on the others. `under`: what runs each node. `copy_of`: the
-        directory of a stopped cluster on the same file system, whose data and ports this one starts with."""
+    def __init__(self, program: pathlib.Path, folder: pathlib.Path, nodes: int = 3, apart: bool = False, writer: str = "signed",
+                 under: Sequence[str] = (), copy_of: pathlib.Path | None = None) -> None:
+        """`apart`: the nodes on the first half of the cores, the load on the others. `writer`: one of WRITERS. `under`: what runs each
+        node. `copy_of`: the directory of a stopped cluster on the same file system, whose data and ports this one starts with."""
         self.program, self.folder = program, folder
         self.identity: dict[str, str] = {}
         half = max(1, (os.cpu_count() or 1) // 2)
@@ -38,7 +41,7 @@ class Quorate(Party):
         if copy_of:
             shutil.copytree(copy_of / "cluster", folder / "cluster", copy_function=link_or_copy)
         else:
-            self.initialise(nodes, closed, hardened)
+            self.initialise(nodes, ["--open"] if writer == "unsigned" else [])
         configs = {f"node-{n}": folder / f"cluster/node-{n}/quorate.toml" for n in range(1, nodes + 1)}
         listen = {name: tomllib.loads(config.read_text())["listen"] for name, config in configs.items()}
         self.clients = {name: f"https://{addresses['client']}" for name, addresses in listen.items()}
@@ -50,13 +53,15 @@ class Quorate(Party):
         self.members = [Member(name, [*on_nodes, *under, program, "server", "--config", config], folder)
                         for name, config in configs.items()]
         self.start()
+        try:
+            if writer != "unsigned":
+                self.use_api_key(["--sign"] if writer == "signing-key" else [])
+        except BaseException:
+            self.stop()
+            raise
 
-    def initialise(self, nodes: int, closed: bool, hardened: bool) -> None:
+    def initialise(self, nodes: int, access: Sequence[str]) -> None:
         ports = free_ports(3 * nodes)
-        # Release 0.1.0 makes only open clusters.
-        can_close = b"--open" in subprocess.check_output([self.program, "init", "--help"])
-        access = ["--open"] if can_close and not closed else []
-        access += ["--hardened"] if hardened else []
         init = [self.program, "init", *access, "--name", "compare.example/bench", "--listen", "127.0.0.1", "--out", self.folder / "cluster"]
         for n in range(nodes):
             client, peer, http = ports[3 * n:3 * n + 3]
@@ -90,10 +95,12 @@ class Quorate(Party):
         yield
         restart(own)
 
-    def use_api_key(self, signs: bool) -> None:
-        """From now on the load comes from a principal of its own."""
-        added = self.operate("access", "add", "bench", "--role", "notary", "--ledger", "*", *(["--sign"] if signs else []))
-        self.identity = {"QUORATE_API_KEY": added["api_key"]}
+    def use_api_key(self, options: Sequence[str]) -> None:
+        """The load comes from a principal that can read, write and create every ledger. A copy of a cluster already has its key."""
+        key = self.folder / "cluster/bench.key"
+        if not key.exists():
+            self.operate("access", "add", "bench", "--role", "notary", "--ledger", "*", *options, "--out", key)
+        self.identity = {"QUORATE_API_KEY_FILE": str(key)}
 
     def operate(self, *words: object, limit: int = 60) -> Any:
         operator = self.folder / "cluster/operator"

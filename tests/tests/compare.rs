@@ -103,6 +103,19 @@ assert all(0 < run[kind] < 1 for kind in ('applying', 'calls, Raft, signatures',
     with_scripts(PROFILE);
 }
 
+/// The signed rows would otherwise measure unsigned writes.
+#[test]
+fn the_default_writer_signs_on_streams_and_in_single_calls() {
+    const SIGNED: &str = "import sys, quorate
+with quorate.temporary(sys.argv[1], nodes=1) as party:
+    for options in (['--stream'], []):
+        first = party.operate('checkpoint')['size']
+        party.load(['put', '--clients', '4', *options], 1, warm_up='0s')
+        written = party.operate('tx', first)
+        assert written['author'] == 'bench' and written['signed_by'], written";
+    with_scripts(SIGNED);
+}
+
 /// A scan that omits keys would otherwise look fast.
 #[test]
 fn a_timed_scan_must_list_every_key() {

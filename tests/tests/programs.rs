@@ -15,6 +15,11 @@ use prost_types::{
 };
 use quorate_tests::{cluster::Cluster, go::Go, house::root, python::Python};
 
+use crate::{
+    credentials::support::{ok, operator},
+    hardened::support::hardened,
+};
+
 /// The files that a program needs stubs of.
 const FILES: [&str; 2] = ["quorate/v1/proof.proto", "quorate/v1/ledger.proto"];
 
@@ -27,10 +32,27 @@ const END: [&str; 5] = [
     "key_empty writes[0].put.key nothing was done",
 ];
 
-/// Runs a program against a cluster whose leader is killed meanwhile.
+/// Registers an ECDSA certificate with the commands on the page, and passes it to the program.
+fn register(cluster: &Cluster, page: &str, program: &mut Command) {
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+    let certificate = rcgen::CertificateParams::default().self_signed(&key).unwrap();
+    for (variable, name, contents) in
+        [("CLIENT_CERT", "client.crt", certificate.pem()), ("CLIENT_KEY", "client.key", key.serialize_pem())]
+    {
+        fs::write(cluster.path().join(name), contents).unwrap();
+        program.env(variable, cluster.path().join(name));
+    }
+    for line in page.lines().filter(|line| line.starts_with("quorate access ")) {
+        ok(&operator(cluster), line.trim_start_matches("quorate "));
+    }
+}
+
+/// Runs a program against a cluster with default settings, whose leader is killed meanwhile.
 async fn lives_through_a_failover(mut program: Command) {
-    let mut cluster = Cluster::start(3);
+    let page = fs::read_to_string(root().join("docs/programs.md")).unwrap();
+    let mut cluster = hardened(3);
     let client = cluster.client("trust");
+    register(&cluster, &page, &mut program);
     program.arg(cluster.path().join("client/authority.crt"));
     program.args(cluster.nodes.values().map(|node| node.client.to_string()));
     let mut child = program.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
@@ -51,7 +73,6 @@ async fn lives_through_a_failover(mut program: Command) {
     output.read_to_string(&mut said).unwrap();
     assert!(child.wait().unwrap().success(), "{said}");
     assert_eq!(said.lines().map(str::trim_end).collect::<Vec<_>>(), END);
-    let page = fs::read_to_string(root().join("docs/programs.md")).unwrap();
     assert!(page.contains(&END.join("\n")), "docs/programs.md shows something else");
 }
 

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	quorate "github.com/quorate/quorate/client/go"
-	"github.com/quorate/quorate/client/go/internal/testcluster"
 	"github.com/quorate/quorate/client/go/notary"
 )
 
@@ -316,24 +315,21 @@ func TestRetractingWhatAStolenKeyWrote(t *testing.T) {
 	f.want(malware.Digest, notary.Unknown)
 }
 
-func TestALiftInAHardenedClusterNeedsASigningKey(t *testing.T) {
-	f := inCluster(t, testcluster.Start(t, 1, "--hardened"))
+func TestAKeyThatIsDeclaredUnsignedNeitherApprovesNorLifts(t *testing.T) {
+	f := newFixture(t)
 	app := artifact("app", nil)
-	unsigned, signing := f.as("notary"), connect(t, "default", f.newKey("security", "notary", "--sign"))
+	name := f.ledger.Name()
+	unsigned, signed := connect(t, name, f.newKey("plain-"+name, "notary", "--unsigned")), f.as("notary")
 	notarize := func(ledger *quorate.Ledger, opts ...notary.Option) error {
 		_, err := notary.Notarize(t.Context(), ledger, app, opts...)
 		return err
 	}
-	ok(t, notarize(unsigned))
+	wantError(t, notarize(unsigned), quorate.ErrDenied, "cannot confer trust")
+	f.want(app.Digest, notary.Unknown)
 	f.run("untrust", "hash:"+app.Digest.String())
-	wantError(t, notarize(unsigned, notary.Retrust()), notary.ErrLiftDenied, "signing key")
+	wantError(t, notarize(unsigned, notary.Retrust()), quorate.ErrDenied, "lift a refusal")
 	f.want(app.Digest, notary.Untrusted)
-	ok(t, notarize(signing, notary.Retrust()))
-	f.want(app.Digest, notary.Trusted)
-
-	// A trusted record that is still sealed can be amended without a signature.
-	f.put("_seal/"+app.Digest.String(), "")
-	ok(t, notarize(unsigned))
+	ok(t, notarize(signed, notary.Retrust()))
 	f.want(app.Digest, notary.Trusted)
 }
 

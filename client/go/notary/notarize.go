@@ -22,7 +22,8 @@ const reasonName = "status.reason"
 var ErrRetrustRequired = errors.New("lifting a refusal requires an explicit retrust")
 
 // ErrLiftDenied means that nothing was written, because the record would lift a refusal and the caller may not do that: its role is
-// builder, or the cluster has no signature of it. The error wraps the node's [*quorate.RejectedError].
+// builder, or the cluster is hardened without signed writes and its key is not a signing key. The error wraps the node's
+// [*quorate.RejectedError].
 var ErrLiftDenied = errors.New("the caller may not lift a refusal")
 
 // The reasons with which nodes enforce seals (docs/programs.md).
@@ -72,8 +73,8 @@ func Reason(text string) Option { return func(o *options) { o.reason = text } }
 // the name, the size, and the metadata that it does not replace.
 //
 // If the artifact is unsupported, or untrusted under any identity, the error is [ErrRetrustRequired]. With [Retrust], lifting that
-// needs the role notary. Otherwise, the error is [ErrLiftDenied]. An advisory is never lifted, so
-// [Authenticate] may still refuse the artifact.
+// needs the role notary. Otherwise, the error is [ErrLiftDenied]. An advisory is never lifted, so [Authenticate] may still refuse the
+// artifact. A credential that is declared unsigned cannot notarize, and gets [quorate.ErrDenied].
 func Notarize(ctx context.Context, ledger *quorate.Ledger, artifact Artifact, opts ...Option) (*Notarized, error) {
 	var o options
 	for _, apply := range opts {

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use quorate_client::quorate_core::text::restore;
-use quorate_client::{ApiKey, ApiKeyError, Client, ClientBuilder, Error, Ledger, Policy};
+use quorate_client::{ApiKey, Client, ClientBuilder, Error, Ledger, Policy};
 use quorate_context::login::Renewal;
 use quorate_context::{Context, ContextError, Trust, endpoint_list, variables};
 use quorate_time::clock;
@@ -83,9 +83,34 @@ impl Files {
     }
 }
 
+/// The key of a client.
+struct Identity {
+    certificate: Option<(Vec<u8>, Vec<u8>)>,
+    api_key: Option<ApiKey>,
+}
+
+impl Identity {
+    fn of(settings: &Settings) -> PyResult<Self> {
+        let parse = |key: &[u8]| String::from_utf8_lossy(&restore(key)).parse::<ApiKey>();
+        let api_key = settings.api_key.as_deref().map(parse).transpose();
+        let api_key = api_key.map_err(|error| PyValueError::new_err(error.to_string()))?;
+        Ok(Self { certificate: settings.identity.clone(), api_key })
+    }
+
+    /// Each process loads the key on its own, because a fork could copy the lock of a thread that is signing a write.
+    fn load(&self, builder: ClientBuilder) -> ClientBuilder {
+        match (self.api_key.clone(), self.certificate.clone()) {
+            (Some(key), _) => builder.api_key(key),
+            (None, Some((chain, key))) => builder.identity_pem(chain, key),
+            (None, None) => builder,
+        }
+    }
+}
+
 /// A client, which each process makes for itself.
 pub(crate) struct Connection {
     builder: ClientBuilder,
+    identity: Identity,
     files: Files,
     /// What to tell the user if the trust store is read-only.
     pub(crate) warning: Option<String>,
@@ -106,10 +131,11 @@ impl Connection {
     /// What is wrong with the settings is said here, and not by the first call.
     pub(crate) fn new(py: Python<'_>, settings: Settings) -> PyResult<Self> {
         let (trust, known_only) = trust(&settings).map_err(|error| config_error(py, error))?;
-        let files = settings.files.clone();
+        let (identity, files) = (Identity::of(&settings)?, settings.files.clone());
         let builder = builder(py, settings)?.trust(trust.store);
         let connection = Self {
             builder: if known_only { builder.known_only() } else { builder },
+            identity,
             files,
             warning: trust.warning,
             made: PerProcess::new(),
@@ -144,7 +170,8 @@ impl Connection {
         self.check_open(py)?;
         let _entered = runtime()?.enter();
         let make = || {
-            let builder = self.files.reload(self.builder.clone().on_warning(warnings::collector()));
+            let builder = self.identity.load(self.builder.clone().on_warning(warnings::collector()));
+            let builder = self.files.reload(builder);
             let client = self.files.renew(builder).and_then(ClientBuilder::build);
             client
                 .map(|client| Arc::new(Made { client, ledgers: Mutex::default(), routes: Mutex::default() }))
@@ -214,15 +241,6 @@ fn builder(py: Python<'_>, settings: Settings) -> PyResult<ClientBuilder> {
     }
     if let Some(pem) = settings.cacert {
         builder = builder.ca_pem(pem);
-    }
-    if let Some((chain, key)) = settings.identity {
-        builder = builder.identity_pem(chain, key);
-    }
-    if let Some(key) = settings.api_key {
-        let key: ApiKey = String::from_utf8_lossy(&restore(&key))
-            .parse()
-            .map_err(|error: ApiKeyError| PyValueError::new_err(error.to_string()))?;
-        builder = builder.api_key(key);
     }
     if let Some(directory) = settings.evidence_dir {
         builder = builder.evidence_dir(directory);

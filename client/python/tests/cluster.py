@@ -41,6 +41,7 @@ class Cluster:
         ports = free_ports(3 * nodes)
         self.nodes = {number: ports[number * 3 - 3 : number * 3] for number in range(1, nodes + 1)}
         self._processes: dict[int, subprocess.Popen[bytes]] = {}
+        self._identity: dict[str, str] = {}
         named = [f"--node={number}=127.0.0.1:{':'.join(map(str, each))}" for number, each in self.nodes.items()]
         self.run("init", "--name=test.example/python", f"--out={folder}", "--listen=127.0.0.1", *named, *options)
 
@@ -101,6 +102,11 @@ class Cluster:
         except OSError:
             return False
 
+    def use_api_key(self) -> None:
+        """Add the key of the notary `tests` to the variables."""
+        key = self.operate("access", "add", "tests", "--role=notary", "--ledger=*")
+        self._identity = {"QUORATE_API_KEY": key.strip()}
+
     def variables(self) -> dict[str, str]:
         """Name the cluster to clients, and to the command line."""
         client = self.folder / "client"
@@ -110,6 +116,7 @@ class Cluster:
             "QUORATE_CACERT": str(client / "authority.crt"),
             "QUORATE_TRUST_DIR": str(self.folder / "trust"),
             "QUORATE_CONFIG": str(self.folder / "no-contexts.toml"),
+            **self._identity,
         }
 
     def operate(self, *arguments: str) -> str:

@@ -16,8 +16,9 @@ if TYPE_CHECKING:
 
 @pytest.fixture(scope="session")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Run a cluster that everybody may use."""
+    """Run a cluster that everybody may use. Its variables name a key, because lifting a refusal needs a signature."""
     with Cluster(tmp_path_factory.mktemp("open") / "cluster", "--open") as cluster:
+        cluster.use_api_key()
         yield cluster
 
 

@@ -17,7 +17,8 @@ def main() -> None:
     place = Path(quorate.__file__).parent
     assert place.is_relative_to(sys.prefix), place
     assert (place / "py.typed").exists()
-    with tempfile.TemporaryDirectory() as folder, Cluster(Path(folder) / "cluster", "--open") as cluster:
+    with tempfile.TemporaryDirectory() as folder, Cluster(Path(folder) / "cluster") as cluster:
+        cluster.use_api_key()
         os.environ.update(cluster.variables())
         wrapper, package = ImmudbWrapper(username="ci"), Path(folder) / "app.deb"
         package.write_bytes(b"a package")

@@ -128,7 +128,8 @@ def main() -> None:
     rates: dict[str, list[float]] = {"quorate bench": [], "asyncio": [], "threads": []}
     with ExitStack() as stack:
         folder = stack.enter_context(tempfile.TemporaryDirectory())
-        cluster = stack.enter_context(Cluster(Path(folder) / "cluster", "--open"))
+        cluster = stack.enter_context(Cluster(Path(folder) / "cluster"))
+        cluster.use_api_key()
         os.environ.update(cluster.variables())
         if options.same_work:
             os.environ["QUORATE_TRUST_DIR"] = stack.enter_context(tempfile.TemporaryDirectory(dir="/dev/shm"))

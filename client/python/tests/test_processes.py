@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import json
 import logging
 import os
 import shutil
@@ -71,6 +72,17 @@ def test_a_child_inherits_no_lock_file(ledger: quorate.Ledger) -> None:
             list(pool.map(fork_during_a_write, range(10)))
         finally:
             enough.set()
+
+
+def test_a_child_signs_with_the_key_of_its_parent(ledger: quorate.Ledger, cluster: Cluster) -> None:
+    def write() -> None:
+        index = str(ledger.put("k", "v").index)
+        shown = json.loads(cluster.run("tx", index, "--ledger", ledger.name, "-o", "json").stdout)
+        assert shown["author"] == "tests"
+        assert shown["signed_by"]
+
+    write()
+    in_child(write)
 
 
 def test_an_iterator_works_only_in_the_process_that_created_it(ledger: quorate.Ledger) -> None:

@@ -1,12 +1,16 @@
 // Stores each line of its input, then shows what keys hold, and an error. It follows the leader when that fails.
 //
 // Usage: example AUTHORITY_CRT HOST:PORT...
+//
+// It does not sign its writes. With access control, CLIENT_CERT and CLIENT_KEY name the files of a certificate that is declared unsigned.
 package main
 
 import (
 	"bufio"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"log"
 	"os"
@@ -110,9 +114,19 @@ func must[T any](value T, err error) T {
 	return value
 }
 
+func loadCredentials(authority string) credentials.TransportCredentials {
+	config := &tls.Config{RootCAs: x509.NewCertPool()}
+	if !config.RootCAs.AppendCertsFromPEM(must(os.ReadFile(authority))) {
+		log.Fatalf("%s contains no certificate", authority)
+	}
+	if path := os.Getenv("CLIENT_CERT"); path != "" {
+		config.Certificates = []tls.Certificate{must(tls.LoadX509KeyPair(path, os.Getenv("CLIENT_KEY")))}
+	}
+	return credentials.NewTLS(config)
+}
+
 func main() {
-	tls := must(credentials.NewClientTLSFromFile(os.Args[1], ""))
-	c := &cluster{tls: tls, endpoints: os.Args[2:], nodes: map[string]api.LedgerClient{}, target: os.Args[2]}
+	c := &cluster{tls: loadCredentials(os.Args[1]), endpoints: os.Args[2:], nodes: map[string]api.LedgerClient{}, target: os.Args[2]}
 
 	lines := bufio.NewScanner(os.Stdin)
 	for number := 1; lines.Scan(); number++ {

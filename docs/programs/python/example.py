@@ -1,15 +1,18 @@
 """Stores each line of its input, then shows what keys hold, and an error. It follows the leader when that fails.
 
 Usage: example.py AUTHORITY_CRT HOST:PORT...
+
+It does not sign its writes. With access control, CLIENT_CERT and CLIENT_KEY name the files of a certificate that is declared unsigned.
 """
-import itertools, sys, time, uuid
+import itertools, os, sys, time, uuid
 
 import grpc
 from grpc_status import rpc_status
 from quorate.v1 import ledger_pb2 as api, proof_pb2 as proof
 from quorate.v1.ledger_pb2_grpc import LedgerStub
 
-TLS = grpc.ssl_channel_credentials(open(sys.argv[1], "rb").read())
+FILES = (sys.argv[1], os.getenv("CLIENT_KEY"), os.getenv("CLIENT_CERT"))
+TLS = grpc.ssl_channel_credentials(*(open(path, "rb").read() if path else None for path in FILES))
 OPTIONS = [("grpc.max_receive_message_length", 64 << 20)]  # answers may exceed the default, 4 MiB
 ENDPOINTS = itertools.cycle(sys.argv[2:])
 AGAIN = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.RESOURCE_EXHAUSTED,

@@ -11,9 +11,32 @@ const (
 	maxBatchPath = 8
 )
 
-// SingleMessage returns the bytes to sign for a batch that has only this request, and so an empty path. The nonce must be random.
-func (r *Request) SingleMessage(nonce []byte) []byte {
-	return batchMessage(batchLeaf(nonce, r.Origin, r.digest(), r.NotAfter, r.writeDigests()))
+// BatchLeaf returns the leaf of the request. The nonce must be random, so that the paths of other requests reveal nothing about it.
+func (r *Request) BatchLeaf(nonce []byte) Hash {
+	return batchLeaf(nonce, r.Origin, r.digest(), r.NotAfter, r.writeDigests())
+}
+
+// Batch returns the bytes to sign for 1 to 256 leaves, and the path of each. A hash without a sibling moves up unchanged.
+func Batch(leaves []Hash) (message []byte, paths [][]byte) {
+	paths = make([][]byte, len(leaves))
+	level := leaves
+	for height := 0; len(level) > 1; height++ {
+		for i := range paths {
+			if sibling := i>>height ^ 1; sibling < len(level) {
+				paths[i] = append(paths[i], level[sibling][:]...)
+			}
+		}
+		var parents []Hash
+		for children := range slices.Chunk(level, 2) {
+			parent := children[0]
+			if len(children) == 2 {
+				parent = batchNode(parent, children[1])
+			}
+			parents = append(parents, parent)
+		}
+		level = parents
+	}
+	return batchMessage(level[0]), paths
 }
 
 // digest covers the parts of a request that its transaction does not show.
@@ -27,18 +50,22 @@ func batchLeaf(nonce []byte, origin string, request Hash, notAfter uint64, write
 	return hash([]byte("leaf\n"), nonce, originHash[:], subject[:])
 }
 
-// batchRoot follows a path of concatenated hashes from a leaf. Children are sorted, so the path needs no positions.
+// batchNode sorts the children, so a path needs no positions.
+func batchNode(one, other Hash) Hash {
+	if bytes.Compare(one[:], other[:]) > 0 {
+		one, other = other, one
+	}
+	return hash([]byte("node\n"), one[:], other[:])
+}
+
+// batchRoot follows a path of concatenated hashes from a leaf.
 func batchRoot(leaf Hash, path []byte) (root Hash, isWellFormed bool) {
 	if len(path)%hashLen != 0 || len(path) > maxBatchPath*hashLen {
 		return Hash{}, false
 	}
 	root = leaf
 	for sibling := range slices.Chunk(path, hashLen) {
-		smaller, larger := root[:], sibling
-		if bytes.Compare(smaller, larger) > 0 {
-			smaller, larger = larger, smaller
-		}
-		root = hash([]byte("node\n"), smaller, larger)
+		root = batchNode(root, Hash(sibling))
 	}
 	return root, true
 }

@@ -90,8 +90,8 @@ class Client(Connection):
         policy: The trust policy: files, or the client directory that ``quorate init`` writes.
         cacert: The CA certificate that verifies the nodes' certificates. Default: ``authority.crt`` beside the
             policy.
-        api_key: The API key with which this client authenticates.
-        cert, cert_key: A certificate and its private key in place of an API key.
+        api_key: The API key with which this client authenticates, and signs every write.
+        cert, cert_key: A certificate and its private key in place of an API key. Ed25519 and ECDSA P-256 keys sign.
         trust_dir: Where the last verified checkpoints are kept. Default: that of the command line; if that
             cannot be written, it is only read, and a warning is logged.
         evidence_dir: Where evidence of contradictory signatures is saved. Default: beside `trust_dir`.

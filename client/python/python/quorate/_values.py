@@ -144,7 +144,7 @@ class TransactionRecord:
     index: int
     time: datetime
     author: Optional[str]
-    """Who made the request, according to the leader at that time."""
+    """Who made the request. The replicas verified this if it was signed; otherwise it is the leader's claim."""
     operations: tuple[Operation, ...]
 
 
