@@ -174,7 +174,8 @@ impl Transaction {
         self.writes.iter().any(|write| matches!(write, Write::Erase { .. }))
     }
 
-    /// Generates the salts, and returns the idempotency key and the nonce of the signature: they have to be the same when the request is sent again.
+    /// Generates the salts, and returns the idempotency key and the nonce of the signature. They have to be the same when the
+    /// request is sent again.
     ///
     /// # Errors
     /// [`Error::InvalidArgument`] for a transaction that no server would accept; [`Error::Config`] without random

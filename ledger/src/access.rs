@@ -16,6 +16,7 @@ use quorate_core::{
         OPERATOR, PRINCIPAL_PREFIX, PrincipalRecord, REVOCATION_PREFIX, RevocationRecord, Right, Role,
     },
     authorship::SignatureError,
+    entry::MAX_NOT_AFTER,
     hardening::{HardeningError, HardeningRecord},
     hash::Hash,
     login::{
@@ -29,6 +30,7 @@ use quorate_core::{
 
 use crate::{
     block::{Request, Write},
+    logins::Logins,
     signatures,
 };
 
@@ -50,8 +52,10 @@ pub struct Access {
     issuers: Arc<BTreeMap<String, IssuerRecord>>,
     /// Those that have rules, but were disabled by a restore.
     disabled_issuers: Arc<BTreeMap<String, IssuerRecord>>,
-    /// By the id of the key, then by token. Those that had not expired when `_system` last grew.
-    logins: Arc<BTreeMap<Hash, BTreeMap<TokenId, LoginRecord>>>,
+    /// Those that had not expired when `_system` last grew.
+    logins: Logins,
+    /// Those that had expired for less than [`MAX_NOT_AFTER`] then. A leader could still replay their requests.
+    expired_logins: Logins,
 }
 
 /// The documents that [`Access`] is made of.
@@ -63,7 +67,7 @@ pub struct AccessDocuments {
     pub credentials: Vec<CredentialRecord>,
     pub revocations: Vec<RevocationRecord>,
     pub issuers: Vec<IssuerRecord>,
-    /// At least those of tokens that had not expired at `time`.
+    /// At least those of tokens that had not expired [`MAX_NOT_AFTER`] before `time`.
     pub logins: Vec<(TokenId, LoginRecord)>,
     /// When `_system` last grew.
     pub time: Micros,
@@ -232,9 +236,16 @@ impl Access {
     }
 
     /// All logins of a key that is not registered, including those that a renewal has replaced.
-    pub(crate) fn logins_of(&self, key: &Hash) -> impl Iterator<Item = &LoginRecord> + use<'_> {
-        let logins = self.logins.get(key).filter(|_| !self.credentials.contains_key(key));
-        logins.into_iter().flat_map(BTreeMap::values)
+    fn logins_of(&self, key: &Hash) -> impl Iterator<Item = &LoginRecord> + use<'_> {
+        let is_registered = self.credentials.contains_key(key);
+        self.logins.of(key).filter(move |_| !is_registered)
+    }
+
+    /// The principals as which a key may have signed a request that is still valid.
+    pub(crate) fn recent_principals(&self, key: &Hash) -> impl Iterator<Item = &String> + use<'_> {
+        let is_registered = self.credentials.contains_key(key);
+        let logins = self.logins.of(key).chain(self.expired_logins.of(key));
+        logins.filter(move |_| !is_registered).flat_map(LoginRecord::principals)
     }
 
     /// Whether everybody may announce a key: there are tokens that do not name theirs.
@@ -290,23 +301,18 @@ impl Access {
         if record.is_announcement() {
             return;
         }
-        self.retain_logins(|known, _| *known != token);
-        Arc::make_mut(&mut self.logins).entry(record.credential()).or_default().insert(token, record);
+        self.logins.remove(|known, _| *known == token);
+        self.expired_logins.remove(|known, _| *known == token);
+        self.logins.insert(token, record);
     }
 
     /// Forgets logins that have expired.
     pub(crate) fn forget_logins(&mut self, now: Micros) {
-        self.retain_logins(|_, login| login.expires_at > now.get());
-    }
-
-    fn retain_logins(&mut self, stays: impl Fn(&TokenId, &LoginRecord) -> bool) {
-        if self.logins.values().flatten().all(|(token, login)| stays(token, login)) {
-            return;
+        for (token, login) in self.logins.remove(|_, login| login.expires_at <= now.get()) {
+            self.expired_logins.insert(token, login);
         }
-        Arc::make_mut(&mut self.logins).retain(|_, logins| {
-            logins.retain(|token, login| stays(token, login));
-            !logins.is_empty()
-        });
+        let oldest = now.get().saturating_sub(MAX_NOT_AFTER.get());
+        self.expired_logins.remove(|_, login| login.expires_at <= oldest);
     }
 
     /// Whose credential this is at `now`.

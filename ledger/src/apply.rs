@@ -468,10 +468,10 @@ impl RequestIds {
     }
 }
 
-/// In a cluster with signed writes, the principals of all logins of a request's key.
+/// In a cluster with signed writes, the principals of the current and recent logins of a request's key.
 fn login_names<'a>(access: &'a Access, request: &Request) -> impl Iterator<Item = &'a String> + use<'a> {
     let key = Hash::try_from(&*request.credential).ok().filter(|_| access.has_signed_writes());
-    key.into_iter().flat_map(|key| access.logins_of(&key)).flat_map(|login| login.principals())
+    key.into_iter().flat_map(|key| access.recent_principals(&key))
 }
 
 /// The rejection of a request that can have no id.

@@ -26,6 +26,7 @@ mod judge;
 mod keys;
 pub mod lanes;
 pub mod log_hashes;
+mod logins;
 pub mod marks;
 mod open_ledger;
 pub mod outcome;

@@ -46,7 +46,7 @@ fn secrets(cluster: &Cluster, archive: &str) -> usize {
 async fn erased_values_leave_the_archives_of_a_hardened_trail() {
     let mut cluster = Cluster::made_by(1, |out| {
         let mut init = Command::new(binary());
-        init.args(["init", "--hardened", "--name", "test.example/hardened", "--out"]).arg(out);
+        init.args(["init", "--name", "test.example/hardened", "--out"]).arg(out);
         init
     });
     cluster.start_all();

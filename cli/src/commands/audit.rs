@@ -35,11 +35,11 @@ mod key;
     after_help = "\
 The auditor follows the cluster until it is stopped. It recomputes both Merkle trees, revisions,
 request IDs and block times from the entries alone, and compares them with each node's checkpoint,
-which it reads over a separate connection. It also verifies the signatures of authors who have a
-signing key, and those of administrators in a hardened cluster. Progress is saved in --dir, so the
-audit resumes after a stop or a crash. On a mismatch, the auditor writes a file to the evidence
-directory and exits with code 10. After a restore, restart it with the new policy: it continues if
-the restored cluster has everything that it audited, and otherwise names the lost entries.
+which it reads over a separate connection. It also verifies the signatures of authors and
+administrators, and the attestations of logins. Progress is saved in --dir, so the audit resumes
+after a stop or a crash. On a mismatch, the auditor writes a file to the evidence directory and
+exits with code 10. After a restore, restart it with the new policy: it continues if the restored
+cluster has everything that it audited, and otherwise names the lost entries.
 
   quorate audit --dir /var/lib/quorate-audit --all-ledgers --listen 127.0.0.1:7490
   quorate audit --dir audit --once              # recompute everything so far, then stop

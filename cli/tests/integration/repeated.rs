@@ -74,7 +74,7 @@ fn a_repeated_command_succeeds_only_if_its_result_is_in_place() {
 
     admin.refuses(&INIT.replace("test.example/b", "test.example/c"), "its name is test.example/b");
     admin.refuses(&format!("{INIT} --node 2=c.example"), "its nodes are 1 at b.example:7400");
-    admin.refuses(&format!("{INIT} --hardened"), "not created hardened");
+    admin.run(0, &format!("{INIT} --hardened --if-not-exists"));
     admin.refuses(&operator.replace("@/a/", "@/b/"), "exists, but not as requested");
     admin.refuses(&ADD.replace("add ci", "add web"), "belongs to ci");
     admin.refuses(&ADD.replace("notary", "eraser"), "does not have the requested role");

@@ -19,8 +19,8 @@ impl Client {
         self.shared.replicas.identity().public_key()
     }
 
-    /// Hardens the cluster, or replaces its record with `wanted`, whose cluster ID and positions are
-    /// ignored. The keys in `revoke` are revoked in the same transaction. Hardening cannot be undone.
+    /// Hardens the cluster, or replaces its record with `wanted`, whose cluster ID and positions are ignored. The keys in `revoke`
+    /// are revoked in the same transaction. Hardening cannot be undone.
     ///
     /// `reviewed` is the result of [`Client::system_records`] on which the caller based its decision. To harden a cluster, `wanted`
     /// must list [this client's key](Client::public_key).

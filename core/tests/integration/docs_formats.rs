@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use quorate_core::authorship::{AuthorKey, WriteDigest, hash_preconditions, request_digest, writes_subject};
+use quorate_core::batch::{self, BatchTree};
 use quorate_core::block::block_hash;
 use quorate_core::entry::{
     CommitLeaf, OpKind, Operation, TransactionLeaf, meta_digest, ops_root, request_id, value_digest,
@@ -12,6 +14,7 @@ use quorate_core::name::{ClusterId, Origin};
 use quorate_core::note::SignedNote;
 use quorate_core::policy::Policy;
 use quorate_core::position::{BlockHeight, Epoch, LogIndex, Micros, Revision, Term, TreeSize};
+use quorate_core::precondition::Precondition;
 use quorate_core::proof::{consistency, inclusion};
 use quorate_core::state_tree::{self, MemoryStateTree, Query};
 use serde_json::Value;
@@ -247,4 +250,32 @@ fn the_note_of_the_example_is_signed_by_the_keys_of_the_vectors() {
     let policy = Policy::majority(log.verifier(), &cosigners).unwrap();
     let certified = policy.open(stated).unwrap();
     assert_eq!(certified.checkpoint().size, TreeSize::new(3));
+}
+
+/// That example was computed by another program.
+#[test]
+fn the_signature_of_a_batch_is_that_of_the_example() {
+    let preconditions = hash_preconditions(&[
+        Precondition::Exists("k".into()),
+        Precondition::Absent("k".into()),
+        Precondition::at_revision("k", 6),
+        Precondition::NotModifiedAfter("k".into(), LogIndex::new(7)),
+    ]);
+    let writes = [
+        WriteDigest::put(b"p", &[2; 16], b"a", b"v", 9),
+        WriteDigest::delete(b"d"),
+        WriteDigest::erase(b"e", 3),
+    ];
+    let subject = writes_subject(&request_digest(&preconditions, b"r"), Micros::new(5), &writes);
+    let leaf = batch::leaf(&[3; 16], &Origin::parse("test.example/a/07070707/builds").unwrap(), &subject);
+    let root = batch::root(leaf, &[4; 32]).unwrap();
+    let signature =
+        AuthorKey::from_seed(&[1; 32]).sign_batch(&BatchTree::new(vec![leaf, Hash::new([4; 32])]));
+    let (r, s) = signature.split_at(32);
+    let lines = format!(
+        "leaf      {leaf}\nroot      {root}\nsignature {}\n          {}\n",
+        hex::encode(r),
+        hex::encode(s)
+    );
+    assert!(DOCUMENT.contains(&lines), "{lines}");
 }

@@ -22,7 +22,6 @@ use super::node::DevNode;
 use super::ports::{Claims, NodePorts};
 use crate::error::CliError;
 
-/// Name of the clusters made here.
 /// Present in every folder that belongs to `quorate dev`, and locked while it runs.
 const LOCK: &str = "dev.lock";
 /// Where files are before they are complete.

@@ -201,3 +201,16 @@ fn the_metadata_links_the_principals_of_a_person_who_may_approve_under_several()
     cluster.administer(OPERATOR, vec![put_issuer(&with_choice)]);
     assert_eq!(meta(&cluster, RELEASE), linking(&[STAFF.1]));
 }
+
+#[test]
+fn a_request_is_not_repeated_after_its_login_has_expired() {
+    let mut cluster = Cluster::with_signed_writes();
+    let first = LoginRecord { expires_at: START + MINUTE / 2, ..login(STAFF, "sso") };
+    cluster.accepts(cluster.attested("first", &first));
+    let signed = cluster.signed_by(STAFF, event());
+    cluster.accepts(signed.clone());
+    cluster.time = first.expires_at;
+    cluster.accepts(cluster.attested("second", &login(RELEASE, "sso")));
+    let outcomes = cluster.apply(&[renamed(&cluster, &signed, RELEASE)]);
+    assert!(!matches!(outcomes[0], RequestOutcome::Committed(_)), "{outcomes:?}");
+}

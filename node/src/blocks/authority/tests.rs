@@ -251,7 +251,7 @@ fn only_the_first_transaction_of_the_cluster_file_is_accepted() {
 
     follower.accept(1, &first);
     assert!(follower.node.state.view().cluster().access.hardening().is_some());
-    assert_eq!(follower.node.state.view().cluster().features, quorate_ledger::features::HARDENING);
+    assert_eq!(follower.node.state.view().cluster().features, quorate_ledger::features::SIGNED_WRITES);
     assert!(!first_transaction::is_premature(&follower.node, &other.requests[0]));
     follower.accept(2, &other);
 }

@@ -9,6 +9,7 @@ use prost::Message;
 use quorate_core::{
     answer::KeyRange,
     dropped::{DROPPED_PREFIX, DropRecord, DroppedLedger},
+    entry::MAX_NOT_AFTER,
     hardening::HARDENING_KEY,
     login::MAX_TOKEN_LIFE,
     name::LedgerName,
@@ -124,10 +125,12 @@ pub(super) fn access(view: &ReadView) -> Result<Access, StoreFault> {
     Ok(Access::from_documents(cluster, documents))
 }
 
-/// The keys of all logins that can be valid at `time`. Later keys only announce long-lived tokens, and anyone can write those.
+/// The keys of all logins whose requests can be valid at `time`. Later keys only announce long-lived tokens, and anyone can write
+/// those.
 fn login_range(time: Micros) -> Option<KeyRange> {
+    let start = Micros::new(time.get().saturating_sub(MAX_NOT_AFTER.get()));
     let end = Micros::new(time.get().saturating_add(MAX_TOKEN_LIFE + Micros::PER_SECOND));
-    KeyRange::new(TokenId::first_key(time), Some(TokenId::first_key(end))).ok()
+    KeyRange::new(TokenId::first_key(start), Some(TokenId::first_key(end))).ok()
 }
 
 /// The records in the [`login_range`].
