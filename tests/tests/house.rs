@@ -26,7 +26,8 @@ fn the_trust_model_names_tests_that_exist() {
     let page = read("docs/trust.md");
     let section =
         page.split("\n#").find(|section| section.starts_with("# What one bad node can still do")).unwrap();
-    let names: Vec<&str> = section.split('`').skip(1).step_by(2).collect();
+    let last_cells = section.lines().filter_map(|row| row.strip_suffix('|')?.rsplit('|').next());
+    let names: Vec<&str> = last_cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect();
     assert!(names.len() > 10, "{names:?}");
     for name in names {
         assert!(sources.contains(&format!("fn {name}()")), "docs/trust.md names the missing test {name}");

@@ -107,8 +107,14 @@ fn node_writes(
     let write =
         |node: NodeRecord| records.next_write(&node_key(NodeId::new(node.node_id)), node.encode_to_vec());
     let writes: Vec<_> = nodes.into_iter().map(write).collect();
-    if !writes.is_empty() && expected_epoch != 0 {
-        check_revision(records, COSIGNERS_KEY, expected_epoch, "epoch_changed")?;
+    let found = epoch(records);
+    // A dishonest leader would skip this condition.
+    if !writes.is_empty() && ![0, found].contains(&expected_epoch) {
+        let message = format!(
+            "epoch {expected_epoch} was expected, but epoch {found} is in force: the membership was changed concurrently; check \
+             `quorate member list` before you retry"
+        );
+        return Err(Error::rejected("epoch_changed", "", message));
     }
     Ok(writes)
 }

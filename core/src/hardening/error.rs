@@ -13,8 +13,8 @@ pub enum HardeningError {
     )]
     SignatureRequired { action: String },
     #[error(
-        "ledger {ledger} accepts only signed writes: use a signing key (`quorate access key NAME --sign`), or a key that `quorate \
-         hardening show` lists"
+        "ledger {ledger} accepts only signed writes: use a credential that is not declared unsigned. In a cluster that does not \
+         require signed writes yet, use a signing key (`quorate access key NAME --sign`) or an administrator key"
     )]
     SignedLedger { ledger: String },
     #[error(

@@ -18,7 +18,7 @@ use std::{
 use bytes::Bytes;
 use prost::Message;
 use quorate_core::{
-    hardening::AdminSignature,
+    hardening::{AdminSignature, HardeningError},
     position::{Epoch, Micros, NodeId},
     precondition::Precondition,
 };
@@ -297,7 +297,16 @@ impl MembershipService {
                      node, once; ask for a new one"
                 )));
             }
-            None => self.write(&registry, vec![(node_key(id), record.encode_to_vec())]).await?,
+            None => match self.write(&registry, vec![(node_key(id), record.encode_to_vec())]).await {
+                // The key of the invitation signs in an administrator's place.
+                Err(Refusal::Hardening(HardeningError::SignatureRequired { .. })) => {
+                    return Err(Refusal::Rules(format!(
+                        "the secret is not that of the invitation for node {id}, or the invitation is older than the \
+                         cluster's hardening: ask for a new one"
+                    )));
+                }
+                written => written?,
+            },
         }
         Ok(self.0.signer.log_secret())
     }

@@ -124,6 +124,10 @@ fn a_stolen_operator_certificate_is_revoked_and_what_it_created_is_listed() {
     says(&thief, "access revoke operator --certificate operator/operator.crt", 2, "the caller's own key");
 
     ok(&thief, "certificates operator --authority authority --cluster-file node-1/cluster.toml --out second");
+    ok(
+        &thief,
+        "hardening add-key second/operator.crt --cert recovery/recovery.crt --cert-key recovery/recovery.key",
+    );
     let owner = thief
         .clone()
         .with("QUORATE_CERT", "second/operator.crt")

@@ -23,7 +23,8 @@ fn changed(path: &Path, change: impl FnOnce(Vec<u8>) -> Vec<u8>, check: impl FnO
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_ledger_stays_unless_its_archive_is_right() {
-    let cluster = Cluster::start(1);
+    // A new cluster cannot be downgraded in any case.
+    let cluster = Cluster::start_as_of_release_0_3(1, false);
     let (client, shell) = (operator(&cluster), Shell::of(&cluster).operator());
     client.create_ledger(OLD).await.unwrap();
     commit(&client, Transaction::new().put("secret", "to be erased")).await;

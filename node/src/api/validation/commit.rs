@@ -143,7 +143,9 @@ fn signature(request: &v1::CommitRequest) -> Result<Option<SentSignature>, Statu
             return Err(Reason::SignatureInvalid.of("signature", "the request also has author_signature"));
         }
         (len, None) => {
-            return Err(Reason::SignatureInvalid.of("signature", format_args!("{len} bytes, not {SIGNATURE}")));
+            return Err(
+                Reason::SignatureInvalid.of("signature", format_args!("{len} bytes, not {SIGNATURE}"))
+            );
         }
     };
     let lacks_salt =
