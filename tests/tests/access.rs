@@ -19,13 +19,18 @@ const ENDS_WITHIN: Duration = Duration::from_secs(30);
 
 /// A running cluster that serves only those whom it knows.
 pub(crate) fn closed() -> Cluster {
-    let mut cluster = Cluster::made_by(3, |out| {
+    let mut cluster = prepare_closed();
+    cluster.start_all();
+    cluster
+}
+
+/// The files of such a cluster.
+pub(crate) fn prepare_closed() -> Cluster {
+    Cluster::made_by(3, |out| {
         let mut init = Command::new(binary());
         init.args(["init", "--name", "test.example/closed", "--out"]).arg(out);
         init
-    });
-    cluster.start_all();
-    cluster
+    })
 }
 
 /// A running cluster that was restored from a backup of this one.

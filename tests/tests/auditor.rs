@@ -12,7 +12,7 @@ use quorate_tests::cluster::{Cluster, free_ports};
 use quorate_tests::shell::{Ran, Shell};
 use quorate_tests::{http, process};
 
-use crate::access::{done, restored};
+use crate::access::{done, prepare_closed, restored};
 use crate::artifacts::run;
 
 pub(crate) const LIMIT: Duration = Duration::from_secs(30);
@@ -191,9 +191,10 @@ fn signatures(audit: &Ran) -> [u64; 2] {
 
 #[test]
 fn an_audit_of_a_hardened_history_continues_after_a_restore_or_names_what_was_lost() {
-    let cluster = Cluster::start_as_of_release_0_3(3, false);
+    let mut cluster = prepare_closed();
+    cluster.as_of_release_0_3(false);
+    cluster.start_all();
     let operator = Shell::of(&cluster).operator();
-    done(operator.run("access close --yes".split(' ')));
     done(operator.run("put unsigned value".split(' ')));
     done(operator.run("erase unsigned --revision 1 --i-understand unsigned".split(' ')));
     done(operator.run("hardening enable --recovery-dir recovery --yes".split(' ')));

@@ -114,7 +114,7 @@ async fn a_ledger_is_frozen_under_writes_while_the_leader_is_killed() {
     }
     // Not by whoever reaches the port.
     let freeze = ["ledger", "freeze", "default", "--reason", "the disk is full"];
-    ends(&Shell::of(&cluster).run(freeze), 1, "Freeze is for operators");
+    ends(&Shell::of(&cluster).run(freeze), 1, "operator_only");
     // The leader is killed while it is asked; asked again, it is frozen once.
     let shell = Shell::of(&cluster).operator();
     let mut asking = Command::new(binary());

@@ -90,7 +90,7 @@ async fn signatures_outlive_erasure_a_restart_and_a_restore() {
         (&transaction["signed_by"], &transaction["operations"][0]["value"]),
         (&id.into(), &Value::Null)
     );
-    for (shell, expected) in [(&auditor, "21"), (&auditor, "0"), (&reader, "21")] {
+    for (shell, expected) in [(&auditor, "22"), (&auditor, "0"), (&reader, "22")] {
         assert_eq!(json(shell, "audit --dir audit --once")["ledgers"][0]["signatures"], expected);
     }
 }

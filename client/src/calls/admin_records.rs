@@ -88,8 +88,9 @@ fn node(records: &SystemRecords, id: u64) -> Result<&NodeRecord, Error> {
 fn present_node(records: &SystemRecords, id: u64) -> Result<&NodeRecord, Error> {
     let node = node(records, id)?;
     if node.standing() == NodeState::Removed {
-        let message =
-            format!("node {id} was removed: let its machine join as a new node (`quorate member invite`)");
+        let message = format!(
+            "node {id} was removed, and never comes back: let its machine join as a new node (`quorate member invite`)"
+        );
         return Err(Error::rejected("node_removed", "", message));
     }
     Ok(node)

@@ -118,7 +118,8 @@ fn a_signed_ledger_refuses_unsigned_credentials() {
     says(&operator, "hardening require-signatures _audit", 2, "is internal");
     ok(&signing, "notarize app.bin");
     ok(&operator, "untrust app.bin");
-    says(&ordinary, "notarize app.bin --retrust", 1, "accepts only signed writes");
+    says(&ordinary, "put k w", 1, "accepts only signed writes");
+    says(&ordinary, "notarize app.bin --retrust", 1, "cannot confer trust");
     assert_eq!(run(&ordinary, "authenticate app.bin").code, 4);
     for _ in 0..2 {
         ok(&operator, "put k v --if-absent --idempotency-key once --receipt k.proof");

@@ -45,7 +45,8 @@ fn a_successor_has_new_administrator_keys_and_the_same_signed_ledgers() {
         assert_ne!(recovery_key(&new), recovery_key(&old));
         let keys = shown_keys(&operator(&new));
         assert!(matches!(keys.as_slice(), [key] if key.starts_with("operator ")), "{keys:?}");
-        says(&Shell::of(&new), "put k w", 1, "accepts only signed writes");
+        let (unsigned, _) = principal(&new, "plain", "--role writer --ledger default --unsigned");
+        says(&unsigned, "put k w", 1, "accepts only signed writes");
         gates_refuse_until_a_listed_key_accepts(&new);
         ok(&holder(&new, "recovery/recovery"), "ledger freeze default");
         assert_eq!(new.new_node(), 3);

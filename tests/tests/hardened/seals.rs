@@ -54,7 +54,7 @@ async fn only_a_signature_with_the_right_to_replace_lifts_a_seal() {
     notary.commit(Transaction::new().put("_privileged/decision", "v")).await.unwrap();
     builder.commit(amendment("rebuilt")).await.unwrap();
     let audited = ok(&operator, "audit --dir audit --once --ledger default -o json").document();
-    assert_eq!(audited["ledgers"][0]["signatures"], "2", "{audited}");
+    assert_eq!(audited["ledgers"][0]["signatures"], "8", "{audited}");
 
     says(&operator, "access grant anonymous --role notary --ledger default", 0, "does not restrict ci");
     builder.commit(Transaction::new().delete("k")).await.unwrap();
