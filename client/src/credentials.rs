@@ -185,9 +185,9 @@ impl Identity {
         Ok(Self::from_api_key(&read_text(path)?.parse()?)?)
     }
 
-    /// What remains without TLS: a signing key still signs, but no key is presented.
+    /// What remains without TLS. Writes are anonymous, but the key still signs administrative changes.
     pub(crate) fn without_tls(&self) -> Self {
-        Self { certified: None, batches: None, author: self.author.clone() }
+        Self { certified: self.certified.clone(), batches: None, author: self.author.clone() }
     }
 
     /// The DER of the key's `SubjectPublicKeyInfo`.

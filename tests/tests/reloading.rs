@@ -159,6 +159,10 @@ fn services_follow_a_new_ca_and_new_credentials() {
     cluster.kill(1);
     trust(&operator, "new/authority/authority.crt");
     cluster.start_all();
+    sh(
+        &operator,
+        "quorate hardening add-key operator/operator.crt --cert recovery/recovery.crt --cert-key recovery/recovery.key",
+    );
     all.iter_mut().for_each(|services| services.check("new-ca"));
 
     for services in &mut all {

@@ -38,17 +38,20 @@ fn remove_leader(cluster: &Cluster, shell: &Shell) -> Ran {
     succeed(shell, &format!("member remove {}", cluster.members()["leader"].as_str().unwrap()))
 }
 
+fn unhardened(nodes: u64) -> Cluster {
+    Cluster::start_as_of_release_0_3(nodes, false)
+}
+
 #[test]
 fn clients_follow_a_removal_that_their_administrator_signed() {
-    for (start, administrators) in [(Cluster::start as fn(u64) -> Cluster, 1), (Cluster::start, 2)] {
-        let cluster = start(2);
+    for cluster in [Cluster::start as fn(u64) -> Cluster, unhardened].map(|start| start(2)) {
         let client = Shell::of(&cluster);
         let removed = remove_leader(&cluster, &client.clone().operator());
         assert!(!removed.stderr.contains("new policy"), "{}", removed.stderr);
         succeed(&client, "put k v");
         let policy = exported(&client);
         assert_eq!(policy.threshold(), 1);
-        assert_eq!(policy.administrators().len(), administrators);
+        assert_eq!(policy.administrators().len(), 2, "the operator's key and the recovery key");
         assert_eq!(policy.administrators(), cluster.policy().administrators());
     }
 }
@@ -62,12 +65,13 @@ fn a_removal_with_another_key_needs_a_new_policy() {
         &client,
         "certificates operator --authority authority --cluster-file node-1/cluster.toml --out other",
     );
+    succeed(&client.clone().operator(), "hardening add-key other/operator.crt");
     let other = client
         .clone()
         .with("QUORATE_CERT", "other/operator.crt")
         .with("QUORATE_CERT_KEY", "other/operator.key");
     assert!(remove_leader(&cluster, &other).stderr.contains("new policy"));
-    assert_eq!(exported(&other).administrators().len(), 2, "it follows its own removal, and adds its key");
+    assert_eq!(exported(&other).administrators().len(), 3, "it follows its own removal, and adds its key");
     assert_needs_new_policy(&client, "put k refused");
     assert_needs_new_policy(&client, "policy export --follow");
 
@@ -79,17 +83,19 @@ fn a_removal_with_another_key_needs_a_new_policy() {
 }
 
 #[test]
-fn a_cluster_without_tls_shrinks_with_a_new_policy() {
+fn a_cluster_without_tls_shrinks_with_an_administrator_key() {
     let cluster = Cluster::start_with(2, |text| {
         text.replace("insecure_plaintext = false", "insecure_plaintext = true")
     });
     let shell =
         Shell::of(&cluster).with("QUORATE_ENDPOINTS", cluster.endpoints().join(",").replace("https", "http"));
     let shell = shell.with("QUORATE_CACERT", "");
-    assert!(succeed(&shell, "--plaintext member remove 2").stderr.contains("new policy"));
-    assert_needs_new_policy(&shell, "--plaintext put k v");
-    succeed(&shell, "--plaintext policy export --follow --accept-weaker --ledger _system --out new.policy");
-    succeed(&shell.with("QUORATE_POLICY", "new.policy"), "--plaintext put k v");
+    let unsigned = shell.run("--plaintext member remove 2".split(' '));
+    assert!(unsigned.code == 1 && unsigned.stderr.contains("must be signed"), "{}", unsigned.stderr);
+    let operator = shell.clone().operator();
+    succeed(&operator, "--plaintext member remove 2");
+    succeed(&shell, "--plaintext put k v");
+    succeed(&operator, "--plaintext erase k --revision 1 --i-understand k");
 }
 
 /// Returns an endpoint that relays to another one, and delays everything that the node sends.

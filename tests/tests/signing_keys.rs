@@ -25,14 +25,14 @@ fn the_receipt_of_one_artifact_proves_who_recorded_it() {
     for name in ["before", "a", "b"] {
         std::fs::write(cluster.path().join(name), name).unwrap();
     }
-    let unsigned = json(&plain, "notarize before --receipt-dir receipts");
+    let earlier = json(&plain, "notarize before --receipt-dir receipts");
     let [key, id] = signing_key(&operator);
     refused(&plain.run(["put", "k", "v", "-o", "json"]), "signature_missing");
 
     let ci = anybody.clone().with("QUORATE_API_KEY", key);
     json(&ci, "ledger create more");
     let signed = json(&ci, "notarize a b --receipt-dir receipts");
-    let [signed, unsigned] = [&signed["artifacts"][1], &unsigned["artifacts"][0]]
+    let [signed, earlier] = [&signed["artifacts"][1], &earlier["artifacts"][0]]
         .map(|artifact| artifact["receipt"].as_str().unwrap());
     let verified = json(&anybody, &format!("verify b --receipt {signed} --signed-by {id}"));
     assert_eq!((&verified["author"], &verified["signed_by"]), (&"ci".into(), &id.as_str().into()));
@@ -40,7 +40,7 @@ fn the_receipt_of_one_artifact_proves_who_recorded_it() {
     let other = "0".repeat(64);
     for (command, code, words) in [
         (format!("verify --receipt {signed} --signed-by {other}"), 10, "signed by another key"),
-        (format!("verify --receipt {unsigned} --signed-by {id}"), 10, "not signed"),
+        (format!("verify --receipt {earlier} --signed-by {id}"), 10, "signed by another key"),
         (format!("verify --receipt {signed} --signed-by {}", &id[..16]), 2, "all 64"),
         (format!("authenticate a b --signed-by {other},{id}"), 0, "all trusted"),
         (format!("authenticate a --signed-by {other}"), 4, "0 of 1 required approvals"),

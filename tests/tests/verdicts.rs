@@ -60,7 +60,7 @@ async fn the_command_line_and_rust_give_the_verdicts_of_the_table() {
 #[test]
 fn the_commands_of_the_page_work() {
     let cluster = Cluster::start(1);
-    let shell = Shell::of(&cluster);
+    let shell = Shell::of(&cluster).operator();
     run(&shell, 0, "mkdir dist && echo app > dist/app");
     let page = fs::read_to_string(house::root().join("docs/verdicts.md")).unwrap();
     for (_, line) in code_lines(&page).into_iter().filter(|(kind, _)| *kind == "sh") {
@@ -71,7 +71,7 @@ fn the_commands_of_the_page_work() {
 #[test]
 fn only_an_explicit_decision_lifts_an_untrust() {
     let cluster = Cluster::start(1);
-    let shell = Shell::of(&cluster);
+    let shell = Shell::of(&cluster).operator();
     let warnings = |command: &str| {
         run(&shell, 0, &format!("quorate {command} -o json")).document()["warnings"].to_string()
     };
@@ -112,7 +112,7 @@ fn a_key_that_may_only_write_neither_trusts_nor_lifts() {
 #[test]
 fn old_untrusts_are_migrated_when_the_doctor_says_so() {
     let cluster = Cluster::start(1);
-    let shell = Shell::of(&cluster);
+    let shell = Shell::of(&cluster).operator();
     // Records as earlier releases wrote them: without alias entries.
     let put = |key: &str, name: &str, kind: &str, metadata| {
         let record = json!({"Name": name, "Kind": kind, "Size": 0, "Hash": key, "Metadata": metadata, "Status": "untrusted"});

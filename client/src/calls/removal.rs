@@ -55,7 +55,7 @@ impl Admin {
         let mut request =
             v1::RemoveRequest { node_id: node.get(), expected_epoch: epoch, approval: Bytes::new() };
         let signer = self.0.shared.replicas.identity();
-        // A caller without TLS, or with an RSA key, cannot sign.
+        // A caller without a key, or with an RSA key, cannot sign.
         if signer.public_key().is_some_and(|key| AdminPublicKey::parse(&key).is_ok()) {
             let origin = self.0.cluster().ledger(&LedgerName::system());
             let subject = removal_subject(Epoch::new(epoch), node);

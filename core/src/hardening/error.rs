@@ -19,8 +19,7 @@ pub enum HardeningError {
     SignedLedger { ledger: String },
     #[error(
         "key \"{key}\" is sealed or privileged, and this cluster is hardened, so the write must be signed: use an API key or a \
-         registered Ed25519 or ECDSA P-256 certificate, not a login. If you already do, upgrade the client or use a signing key \
-         (`quorate access key NAME --sign`)"
+         registered Ed25519 or ECDSA P-256 certificate. If you already do, upgrade the client"
     )]
     UnsignedReplacement { key: String },
     #[error(

@@ -164,6 +164,7 @@ pub(super) async fn nodes_move() -> Tally {
     for id in 1..=3 {
         scene.start(id, Condition::Well);
     }
+    follow(&mut scene, write.split(" --stopped").next().unwrap_or_default());
     scene.restart_auditor();
     scene.compare_also("all moved at once", addresses);
     scene.client = scene.cluster.client("trust");

@@ -4,7 +4,7 @@ use std::fs;
 
 use quorate_tests::{cluster::Cluster, shell::Shell};
 
-use super::support::{NOT_LISTED, hardened, holder, issue_operator, principal, shown_keys};
+use super::support::{NOT_LISTED, hardened, holder, issue_operator, principal, shown_keys, unsigned_notary};
 use crate::credentials::support::{ok, operator, run, says};
 
 const ARTIFACT: &str = "pkg:npm/example@1.0.0";
@@ -45,8 +45,7 @@ fn a_successor_has_new_administrator_keys_and_the_same_signed_ledgers() {
         assert_ne!(recovery_key(&new), recovery_key(&old));
         let keys = shown_keys(&operator(&new));
         assert!(matches!(keys.as_slice(), [key] if key.starts_with("operator ")), "{keys:?}");
-        let (unsigned, _) = principal(&new, "plain", "--role writer --ledger default --unsigned");
-        says(&unsigned, "put k w", 1, "accepts only signed writes");
+        says(&unsigned_notary(&new, "plain"), "put k w", 1, "accepts only signed writes");
         gates_refuse_until_a_listed_key_accepts(&new);
         ok(&holder(&new, "recovery/recovery"), "ledger freeze default");
         assert_eq!(new.new_node(), 3);

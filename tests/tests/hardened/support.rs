@@ -44,6 +44,14 @@ pub(super) fn holder_that_cannot_sign(cluster: &Cluster, stem: &str) -> Shell {
     holder(cluster, stem)
 }
 
+/// Adds a notary whose certificate cannot sign, and is declared unsigned.
+pub(super) fn unsigned_notary(cluster: &Cluster, name: &str) -> Shell {
+    let shell = holder_that_cannot_sign(cluster, name);
+    let options = format!("--role notary --ledger * --certificate {name}.crt --unsigned");
+    ok(&operator(cluster), &format!("access add {name} {options}"));
+    shell
+}
+
 /// Adds a principal, and returns a machine with its API key, and the ID of that key.
 pub(crate) fn principal(cluster: &Cluster, name: &str, options: &str) -> (Shell, String) {
     let key = ok(&operator(cluster), &format!("access add {name} {options} -o json")).document();
