@@ -294,12 +294,15 @@ fn a_leader_can_neither_forge_nor_change_the_request_of_who_signs() {
         (Request { credential: honest.credential.clone(), ..unsigned.clone() }, "has a signing key"),
         (Request { author: "operator".to_owned(), ..unsigned.clone() }, "malformed (author)"),
         (unsigned, "has a signing key"),
-        (signed(2, asked.clone()), "not signed with a signing key"),
+        (signed(2, asked.clone()), "not signed with a key that may sign"),
         (signed(3, asked.clone()), "belongs to writer"),
-        (Request { credential: Bytes::new(), ..signed(3, asked.clone()) }, "not signed with a signing key"),
+        (
+            Request { credential: Bytes::new(), ..signed(3, asked.clone()) },
+            "not signed with a key that may sign",
+        ),
         (
             Request { credential: honest.credential.clone(), ..signed(9, asked) },
-            "not signed with a signing key",
+            "not signed with a key that may sign",
         ),
     ] {
         let text = denial(replica.ask(START, forged)).to_string();
