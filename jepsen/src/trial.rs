@@ -132,10 +132,7 @@ async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &P
     let healed = async {
         let mut bed = Processes::new(&mut nodes);
         nemesis::run(&mut bed, &upgrade, &recorder, &mut timeline).await?;
-        bed.nodes.close()?;
-        if machines.previous.is_some() {
-            bed.nodes.harden()?;
-        }
+        secure(bed.nodes, machines)?;
         guards = Some((Promises::start(bed.nodes, seed, &recorder), Strangers::start(bed.nodes, &recorder)));
         nemesis::run(&mut bed, &steps, &recorder, &mut timeline).await
     };
@@ -184,6 +181,15 @@ async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &P
     println!("{title}: {}", out.display());
     findings.wrong.iter().chain(&findings.doubts).take(SHOWN).for_each(|problem| println!("  {problem}"));
     verdict == "valid"
+}
+
+/// Enables access control. After a rolling upgrade, it also takes the upgrade step.
+fn secure(nodes: &mut Nodes, machines: &Machines) -> Result<(), String> {
+    nodes.close()?;
+    if machines.previous.is_some() {
+        nodes.harden()?;
+    }
+    Ok(())
 }
 
 /// Has the auditor verify the signatures of all administrative changes, and of the erasures in the ledger of promises.

@@ -203,7 +203,6 @@ impl Consensus {
         let machine = machine.map_err(|e| StartError::Recovery(e.into()))?;
         let condition = Condition::new(config);
         let outbound = outbound(config, transport, &log, &state, &guard, &condition);
-        let (envelopes, timeouts) = (outbound.envelopes.clone(), outbound.timeouts);
         let raft_log = RaftLog::new(log.clone(), config.max_append_bytes, fault.clone());
         let appends = raft_log.appends.clone();
         let raft = Raft::new(config.node_id, raft_config, outbound.clone(), raft_log, machine).await;
@@ -216,8 +215,8 @@ impl Consensus {
             raft: raft.clone(),
             log: log.clone(),
             state,
-            envelopes: envelopes.clone(),
-            idle: timeouts.snapshot_idle,
+            envelopes: outbound.envelopes.clone(),
+            idle: outbound.timeouts.snapshot_idle,
             transfers: outbound.transfers.clone(),
             incoming: Arc::default(),
         };
@@ -231,7 +230,7 @@ impl Consensus {
             log: log.clone(),
             guard,
             forks: outbound.forks.clone(),
-            envelopes,
+            envelopes: outbound.envelopes.clone(),
             leader_reads,
             snapshots,
             applied: applied.clone(),

@@ -98,12 +98,7 @@ impl Node {
         let sequencer =
             Sequencer::start(&node, keys.block, &consensus, &chain, peers.versions(), strain, distance);
         let membership = MembershipService::new(&node, &consensus, &sequencer, &signer, peers.versions());
-        let activity = Activity {
-            transfers: consensus.transfers(),
-            certificates: ports.certificates.clone(),
-            refused: peers.versions().refused(),
-            ..Activity::default()
-        };
+        let activity = activity(&consensus, ports, &peers);
         let background = [
             scrub::start(&node, &log, &config.scrub, &activity.scrub),
             erase::start(&node, &log, &consensus, &config.scrub, &activity.erasing),
@@ -189,6 +184,15 @@ impl Node {
             self.context.state.flush()?;
         }
         Ok(())
+    }
+}
+
+fn activity(consensus: &Consensus, ports: &Ports, peers: &Peers) -> Activity {
+    Activity {
+        transfers: consensus.transfers(),
+        certificates: ports.certificates.clone(),
+        refused: peers.versions().refused(),
+        ..Activity::default()
     }
 }
 

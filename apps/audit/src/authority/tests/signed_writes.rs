@@ -242,8 +242,7 @@ fn a_login_signs_for_its_principals_while_it_is_valid() {
     finds(log.check(Write { kind: OpKind::Erase, ..BY_JOB }), "not an administrator key");
 
     let id = credential_id(&public_key(JOB));
-    let revocation =
-        RevocationRecord { key_id: id.as_bytes().to_vec().into(), ..RevocationRecord::default() };
+    let revocation = RevocationRecord { key_id: id.as_bytes().to_vec().into() };
     let disabled = IssuerRecord { disabled: true, ..issuer() };
     for ending in
         [(revocation_key(&id), revocation.encode_to_vec()), (issuer_key("sso"), disabled.encode_to_vec())]
