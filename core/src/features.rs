@@ -7,6 +7,9 @@ pub const FEATURES_KEY: &[u8] = b"features";
 /// [`signed_writes`](crate::hardening::HardeningRecord::signed_writes) records it.
 pub const SIGNED_WRITES: u32 = 8;
 
+/// The `system_documents` in the status of a node that supports signed writes.
+pub const KNOWS_SIGNED_WRITES: u32 = 2;
+
 /// The features that blocks may hold.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct FeaturesRecord {

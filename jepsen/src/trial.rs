@@ -184,7 +184,7 @@ async fn one(machines: &Arc<Machines>, arguments: &Arguments, seed: u64, out: &P
 }
 
 /// Enables access control. After a rolling upgrade, it also takes the upgrade step.
-fn secure(nodes: &mut Nodes, machines: &Machines) -> Result<(), String> {
+fn secure(nodes: &Nodes, machines: &Machines) -> Result<(), String> {
     nodes.close()?;
     if machines.previous.is_some() {
         nodes.harden()?;

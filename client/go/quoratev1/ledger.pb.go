@@ -3917,9 +3917,9 @@ type StatusResponse struct {
 	NewestWire uint32 `protobuf:"varint,56,opt,name=newest_wire,json=newestWire,proto3" json:"newest_wire,omitempty"`
 	// Peers that this node refuses because they have no peer protocol version in common with it.
 	RefusedPeers []*RefusedPeer `protobuf:"bytes,57,rep,name=refused_peers,json=refusedPeers,proto3" json:"refused_peers,omitempty"`
-	// The kinds of system record that this version understands: 0 for those that predate this field, and 1 for
-	// `frozen/<name>` as well. Never write a kind that a node does not understand. The node would stop or, if it reports
-	// 0, diverge from the others.
+	// The kinds of system record that this version understands: 0 for those that predate this field, 1 for
+	// `frozen/<name>` as well, and 2 for signed writes in `hardening` too. Never write a kind that a node does not understand.
+	// The node would stop or, if it reports 0, diverge from the others.
 	SystemDocuments uint32 `protobuf:"varint,60,opt,name=system_documents,json=systemDocuments,proto3" json:"system_documents,omitempty"`
 	// Whether access control is enabled. If it is disabled, every caller may read and write every ledger.
 	Closed bool `protobuf:"varint,61,opt,name=closed,proto3" json:"closed,omitempty"`

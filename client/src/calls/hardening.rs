@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use prost::Message as _;
+use quorate_core::features::KNOWS_SIGNED_WRITES;
 use quorate_core::hardening::{ADMIN_SIGNATURE_KEY, HardeningRecord, RecordWrite, SystemRecords};
 use quorate_core::hash::Hash;
 use quorate_core::name::ClusterId;
@@ -33,6 +34,9 @@ impl Client {
         wanted: &HardeningRecord,
         revoke: &[Hash],
     ) -> Result<(), Error> {
+        if wanted.signed_writes && !reviewed.view().hardening.is_some_and(|current| current.signed_writes) {
+            self.check_support_for_signed_writes().await?;
+        }
         // Replicas reject the record if this claim is false.
         let status = self.shared.replicas.call(&v1::StatusRequest {}, self.deadline()).await?.response;
         let cluster = ClusterId::try_from(&*status.cluster_id).map_err(unreadable)?;
@@ -61,6 +65,19 @@ impl Client {
             Ok((request, writes))
         };
         self.send_signed(build).await.map(drop)
+    }
+
+    /// An older leader would drop the fields that it does not know, and then report only that the signature does not match.
+    async fn check_support_for_signed_writes(&self) -> Result<(), Error> {
+        let mut statuses = self.status().await.into_iter().filter_map(|(_, status)| status.ok());
+        let Some(old) = statuses.find(|status| status.system_documents < KNOWS_SIGNED_WRITES) else {
+            return Ok(());
+        };
+        let message = format!(
+            "node {} runs a release that does not support signed writes: upgrade every node first",
+            old.node_id
+        );
+        Err(Error::rejected("nodes_too_old", "", message))
     }
 }
 

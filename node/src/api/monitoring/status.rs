@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use quorate_core::{
-    frozen::KNOWS_FREEZES,
+    features::KNOWS_SIGNED_WRITES,
     name::LedgerName,
     position::{Micros, NodeId, TreeSize},
 };
@@ -81,7 +81,7 @@ impl Api {
             oldest_wire: SPOKEN.oldest,
             newest_wire: SPOKEN.newest,
             refused_peers: refused_peers(&parts.activity.refused),
-            system_documents: KNOWS_FREEZES,
+            system_documents: KNOWS_SIGNED_WRITES,
             erasure: self.erasure(&view),
             closed: view.cluster().access.is_closed(),
         }

@@ -8,7 +8,7 @@
 use std::{future::Future, path::PathBuf, sync::Arc};
 
 use bytes::Bytes;
-use quorate_core::{frozen::KNOWS_FREEZES, name::LedgerName, position::NodeId, tree::tile::TileKind};
+use quorate_core::{features::KNOWS_SIGNED_WRITES, name::LedgerName, position::NodeId, tree::tile::TileKind};
 use quorate_proto::v1::{
     self,
     ledger_server::{Ledger, LedgerServer},
@@ -210,7 +210,7 @@ impl Ledger for Stopped {
             oldest_wire: SPOKEN.oldest,
             newest_wire: SPOKEN.newest,
             refused_peers: refused_peers(&self.refused),
-            system_documents: KNOWS_FREEZES,
+            system_documents: KNOWS_SIGNED_WRITES,
             ..v1::StatusResponse::default()
         }))
     }
