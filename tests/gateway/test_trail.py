@@ -101,11 +101,16 @@ def test_signature_requirements_cover_the_whole_trail(tmp_path):
     with Cluster(tmp_path, 1, "--hardened") as cluster, Workspace(cluster, tmp_path) as work:
         name = work.ledger
         work.sh(f"quorate access close --yes; quorate hardening require-signatures {name}")
-        signer, other = work.principal("writer", "--sign"), work.principal("writer")
+        signer = work.principal("writer")
+        # A P-384 key cannot sign writes.
+        work.sh(
+            "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-384 -noenc -subj /CN=a -keyout a.key -out a.crt"
+        )
+        work.sh("quorate access add plain --role writer --ledger '*' --certificate a.crt --unsigned")
         assert trail(work, "create")["signed_ledgers"] == [f"{name}.trail.*", f"{name}.trail"]
         trail(work, "rotate")
         work.sh(f"quorate append signed --api-key-file {signer}")
-        work.sh(f"quorate append unsigned --api-key-file {other}", 1)
+        assert "only signed writes" in work.sh("quorate append unsigned --cert a.crt --cert-key a.key", 1)
         assert work.json(f"quorate hardening require-signatures {name} --off")["signed_ledgers"] == []
         assert len(work.json(f"quorate hardening require-signatures {name}")["signed_ledgers"]) == 3
 
