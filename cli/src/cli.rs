@@ -34,7 +34,7 @@ requires, be consistent with earlier responses, and match the request.
 
 Exit codes: 0 success · 1 error · 2 usage error · 3 unavailable or unknown outcome
             4 not found, or artifact not trusted · 5 ledger frozen or dropped
-            6 drift, for apply --dry-run · 10 verification failed"
+            6 drift, for apply · 10 verification failed"
 )]
 #[cfg_attr(not(feature = "server"), command(before_help = crate::client_only::NOTICE))]
 pub(crate) struct Cli {

@@ -8,7 +8,7 @@
 //! | 3 | no node answered in time; the message says whether the outcome is unknown |
 //! | 4 | not found, or an artifact that is not trusted |
 //! | 5 | the ledger is frozen and accepts no writes, or was dropped |
-//! | 6 | `apply --dry-run`: the cluster differs from the file |
+//! | 6 | `apply`: the cluster differs from the file |
 //! | 10 | verification failed: an answer, a receipt or a backup is not what it claims to be |
 //! | 20, 21, 22 | in the place of 4, with `authenticate --detailed-exit-codes`: untrusted, unknown, unsupported |
 //!

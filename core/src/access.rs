@@ -28,6 +28,8 @@ pub const LEDGER_PREFIX: &[u8] = b"ledgers/";
 
 /// The name of everybody who proves nothing. What is granted to it is public.
 pub const ANONYMOUS: &str = "anonymous";
+/// The principal whose certificate is created with a cluster that has access control enabled.
+pub const FIRST_CLIENT: &str = "client";
 /// The author of what the nodes write by themselves.
 pub const CLUSTER: &str = "quorate";
 /// The principal of those who have an operator's certificate of the cluster's own authority. It may do everything.

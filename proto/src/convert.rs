@@ -29,6 +29,7 @@ mod entry;
 mod error;
 mod fixed;
 mod item;
+mod open_rules;
 mod precondition;
 mod range;
 #[cfg(feature = "grpc")]
@@ -43,6 +44,7 @@ pub use checkpoint::{CheckpointParts, LeafAt};
 pub use decoded::decode_entry;
 pub use entry::EntryParts;
 pub use error::{WireError, WireProblem};
+pub use open_rules::{OpenRule, refuse_open_rules};
 pub use fixed::{hash_from_wire, path_from_wire, path_to_wire, salt_from_wire};
 pub use item::ItemParts;
 #[cfg(feature = "grpc")]

@@ -84,7 +84,7 @@ def test_an_outside_signer_needs_no_log(work, log):
     assert [it["services"] for it in signers["roots"]] == [[log.url]]
     assert "nothing has changed" in work.sh(f"{sigstore} update-root {root}")
     narrow = f"{sigstore} rotate {rule} --source-ref refs/heads/main"
-    assert "without the source" in work.sh(narrow)
+    assert "restrict nothing" in work.sh(narrow, 2)
     assert len(work.json(f"{narrow} --replace")["registered"]) == 2
 
     # The key verifies the envelope, but the rule admits only what its root proves.

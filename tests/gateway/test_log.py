@@ -58,7 +58,7 @@ def test_untrusting_a_key_as_of_a_time(work, log):
     assert "is untrusted" in work.sh(f"{log.command} allow again --key release.pub", 2)
     log.audit()
 
-    assert "the right one" in work.sh(f"{log.command} untrust --key {sha256(work.read('release.pub'))}")
+    assert "the right one" in work.sh(f"{log.command} untrust --key {sha256(work.read('release.pub'))}", 4)
     work.sh(f"{log.command} untrust --key release")
     log.authenticate("early", "early.json", 20)
     work.sh(f"{log.command} retrust --key release")

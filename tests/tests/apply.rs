@@ -95,19 +95,23 @@ fn a_file_sets_up_a_hardened_cluster_narrows_it_and_prunes_it() {
     ok(&admin, "trail rotate audit");
     ok(&branch, "put -l audit.trail.000002 k v");
 
-    // A command keeps the wider rule, and the file replaces it.
-    says(
-        &admin,
-        "access issuer add jobs --name ci --claim sub=app/main",
-        0,
-        "warning: the new rule restricts nothing",
-    );
+    // Neither a command nor a file adds a rule that a stranger would match.
+    says(&admin, "access issuer add jobs --name other --claim ref=main", 2, "ref=main names no owner");
+    save(&cluster, &text.replace("app/*", "app*").replace("ledgers = [", "ledgers = [{ name = 'early' }, "));
+    says(&admin, "apply deployment.toml", 2, "sub=app* names no owner");
+    assert!(!ok(&admin, "ledger list").stdout.contains("early"));
+
+    // A command cannot narrow a rule, but the file replaces it, even though undeclared access makes the run fail.
+    says(&admin, "access issuer add jobs --name ci --claim sub=app/main", 2, "would restrict nothing");
     ok(&admin, "access grant ci --role reader --ledger default");
     save(&cluster, &text.replace("app/*", "app/main").replace("notary", "builder"));
     let narrowed = ["- issuer jobs: rule for ci if sub=app/*\n", "- principal ci: role notary on builds\n"];
     let applied = run(&admin, "apply deployment.toml");
-    prints(&applied, 0, &narrowed);
-    prints(&applied, 0, &["? principal ci: role reader on default"]);
+    prints(&applied, DRIFT, &narrowed);
+    assert!(applied.stderr.contains("principal ci: role reader on default"), "{applied:?}");
+    assert!(!applied.stderr.contains("principal client"), "{applied:?}");
+    ok(&admin, "access key client");
+    says(&admin, "apply deployment.toml", DRIFT, "principal client: role builder on *");
     assert_ne!(run(&branch, "put -l builds k v").code, 0, "the login under the wider rule has ended");
     assert_ne!(log_in(&cluster, &tokens, "branch-2", "app/experiment").1.code, 0);
     let (main, _) = log_in(&cluster, &tokens, "main", "app/main");
@@ -202,8 +206,8 @@ fn unusual_states_survive_an_export_and_a_frozen_ledger_blocks_only_itself() {
     ok(&admin, "trail rotate audit");
 
     // States that the file cannot express: a rule that is stored twice, and a role that is confined to a trail's first ledger.
-    ok(&admin, "access issuer add jobs --name ci --claim a=1 --claim b=2");
-    ok(&admin, "access issuer add jobs --name ci --claim b=2 --claim a=1");
+    ok(&admin, "access issuer add jobs --name ci --claim sub=1 --claim b=2");
+    ok(&admin, "access issuer add jobs --name ci --claim b=2 --claim sub=1");
     ok(&admin, "access grant bob --role reader --ledger audit");
     ok(&admin, "access revoke bob --role reader --ledger audit.trail.*");
     let export = ok(&admin, "apply --export");

@@ -46,13 +46,19 @@ fn cluster_with_lost_refusals() -> Cluster {
         "untrust bad --reason private-detail",
         "erase person --revision 1 --i-understand person",
         "access revoke former --all",
-        "sigstore untrust --identity thief@example.org",
         "ledger freeze closed",
         "ledger create new",
         "untrust late --ledger new",
     ] {
         ok(&admin, command);
     }
+    // The untrust of an identity that has not signed yet is recorded, but could be a typo.
+    says(
+        &admin,
+        "sigstore untrust --identity thief@example.org",
+        4,
+        "no rule names identity:thief@example.org",
+    );
     ok(
         &machine(&old, "thief").with("QUORATE_API_KEY_FILE", "thief.key"),
         "erase invoice --revision 1 --i-understand invoice",

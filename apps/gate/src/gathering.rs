@@ -155,7 +155,7 @@ impl Gathering<'_> {
 
 fn signer(signer: &quorate_sigstore::Signer) -> Signer {
     Signer {
-        names: signer.standing.names().to_vec(),
+        names: signer.names().map(str::to_owned).collect(),
         identity: signer.credential.identity().map(str::to_owned),
         key_id: signer.credential.key().id(),
         is_untrusted: matches!(signer.standing, Standing::Untrusted(_)),

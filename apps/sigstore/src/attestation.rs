@@ -188,7 +188,8 @@ impl Attestations {
         if let Some(bundle) = document.bundle.as_ref().filter(|_| !is_entry_lost) {
             for signer in &mut signers {
                 if let Some(signature) = self.signers.assess_outside(bundle, &signer.credential, stored_at) {
-                    signer.standing = signature.combined_with(signer.standing.clone());
+                    let standing = signature.combined_with(signer.standing.clone());
+                    *signer = self.signers.signer(&signer.credential, standing);
                     outside.push(signature);
                 }
             }

@@ -148,6 +148,11 @@ fn endorsement(bundle: &CheckedBundle, required: &[String]) -> Endorsement {
     let mut reason = format!("{} is signed by {signers}", bundle.name);
     if verdict == Verdict::OtherAuthor && !required.is_empty() {
         reason.push_str(&format!("; required: {}", required.join(" or ")));
+        let registered = bundle.signers.iter().filter(|signer| !signer.standing.names().is_empty());
+        if registered.filter_map(|it| it.credential.identity()).any(|it| required.iter().any(|own| own == it))
+        {
+            reason.push_str(", but another signer of that identity does not admit it: give a signer's name");
+        }
     }
     Endorsement { verdict, reason }
 }

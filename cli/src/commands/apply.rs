@@ -18,13 +18,13 @@ use crate::session::{Session, online};
 /// Set up ledgers, trails, roles, issuers and signers from one file
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Adds what the file declares, and replaces the roles and rules that it narrows. Other access is
-reported, and removed only with --prune. Ledgers are never removed. The command requires
-administrator access, and is safe to interrupt and repeat. docs/operations/apply.md describes the
-file.
+Adds what the file declares, and replaces the roles and rules that it narrows. If the cluster has other
+access, the command lists it and exits with 6, unless --prune removes it. Ledgers are never removed.
+The command requires administrator access, and is safe to interrupt and repeat.
+docs/operations/apply.md describes the file.
 
-With --dry-run, the exit code is 6 if the cluster differs from the file, which includes undeclared
-access and disabled access control. Keys and untrusts are not part of the file.
+With --dry-run, the exit code is 6 if the cluster differs from the file, which includes disabled
+access control. Keys and untrusts are not part of the file.
 
 Examples:
   quorate apply --export > deployment.toml
@@ -131,7 +131,11 @@ async fn execute(session: &Session, reconciler: Reconciler<'_>) -> Result<Exit, 
             .output
             .hint(&format!("`quorate access key NAME` creates a key for those that have none yet: {names}"));
     }
-    Ok(if plan.blocked.is_empty() { Exit::Done } else { Exit::Frozen })
+    match (plan.blocked.is_empty(), plan.excess_access().next()) {
+        (false, _) => Ok(Exit::Frozen),
+        (true, None) => Ok(Exit::Done),
+        (true, Some(_)) => Err(CliError::undeclared_access(plan.excess_access())),
+    }
 }
 
 fn show(session: &Session, plan: &Plan, changes: Vec<Change>, dry_run: bool) -> Result<(), CliError> {
@@ -146,7 +150,9 @@ fn show(session: &Session, plan: &Plan, changes: Vec<Change>, dry_run: bool) -> 
             .output
             .warn("some changes need a ledger that is frozen or dropped: thaw it, or correct the file");
     }
-    if !plan.undeclared.is_empty() {
+    // Otherwise the command ends with an error that says so.
+    let is_tolerated = dry_run || !plan.blocked.is_empty() || plan.excess_access().next().is_none();
+    if is_tolerated && !plan.undeclared.is_empty() {
         session.output.warn(
             "the cluster has access that the file does not declare: add it to the file, or pass --prune",
         );

@@ -71,6 +71,13 @@ impl From<AccessError> for CliError {
                     "add the rule to {name}, or distinguish the new issuer with --audience, --keys-url or --keys-file"
                 ),
             ),
+            AccessError::OpenRule(rule) => (Exit::Usage, rule.advice()),
+            AccessError::WiderRule { issuer, principal, .. } => (
+                Exit::Usage,
+                format!(
+                    "replace it with `quorate apply`, or first run `quorate access issuer remove {issuer} --name {principal}`"
+                ),
+            ),
             AccessError::KeySet(_) => (
                 Exit::Usage,
                 "nothing was stored; give the file that the provider publishes at its jwks_uri".to_owned(),

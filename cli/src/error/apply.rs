@@ -1,8 +1,20 @@
 //! Exit codes and advice for a declaration that was not applied.
 
-use quorate_admin::apply::ApplyError;
+use quorate_admin::apply::{ApplyError, Change};
 
-use super::CliError;
+use super::{CliError, Exit};
+
+impl CliError {
+    /// The declared changes were made, but this access remains.
+    pub(crate) fn undeclared_access<'a>(entries: impl Iterator<Item = &'a Change>) -> Self {
+        let listed: String = entries.map(|entry| format!("\n  {entry}")).collect();
+        Self::message(
+            Exit::Drift,
+            format!("the cluster still has access that the file does not declare:{listed}"),
+            "pass --prune to remove it, or add it to the file; what the file declares is in effect",
+        )
+    }
+}
 
 impl From<ApplyError> for CliError {
     fn from(error: ApplyError) -> Self {

@@ -3,9 +3,20 @@
 use std::path::Path;
 
 use quorate_gateway::GatewayError;
-use quorate_sigstore::Error;
+use quorate_sigstore::{Error, SignerId};
 
 use super::{CliError, Exit};
+
+impl CliError {
+    /// An untrust was recorded, but nothing shows that its signer exists.
+    pub(crate) fn unknown_signer(signer: &SignerId) -> Self {
+        Self::message(
+            Exit::NotFound,
+            format!("no rule names {signer}, and no log entry or attestation of it was found"),
+            "check that you named the right one; the untrust is recorded all the same, and `quorate sigstore retrust` lifts it",
+        )
+    }
+}
 
 impl From<Error> for CliError {
     fn from(error: Error) -> Self {

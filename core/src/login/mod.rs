@@ -8,6 +8,7 @@
 mod attestation;
 mod issuer;
 mod key_set;
+mod owner;
 mod providers;
 mod record;
 mod rule;
@@ -22,6 +23,7 @@ pub use issuer::{
     ISSUER_PREFIX, IssuerError, IssuerRecord, MAX_KEYS, UrlError, is_same_issuer, issuer_key, validate_url,
 };
 pub use key_set::{KeySetError, validate_key_set};
+pub use owner::{is_public_provider, names_owner};
 pub use providers::{PROVIDERS_KEY, Provider, ProvidersRecord};
 pub use record::{Attestation, LoginError, LoginMeta, LoginRecord, MAX_LOGIN, MAX_TOKEN_LIFE};
 pub use rule::{CERTIFICATE_NAMES, ClaimPattern, LoginRule};

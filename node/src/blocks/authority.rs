@@ -287,7 +287,10 @@ impl EntryAuthority {
             };
             request.writes.len() == records.len() && request.writes.iter().zip(records).all(is_record)
         };
-        let is_expected = writes(&records) || writes(&first_transaction::as_of_release_0_3(records));
+        // No cluster file of release 0.3.0 has signed writes.
+        let may_be_older = self.cluster.hardening.as_ref().is_none_or(|keys| !keys.signed_writes);
+        let is_expected =
+            writes(&records) || (may_be_older && writes(&first_transaction::as_of_release_0_3(records)));
         (request.author == CLUSTER && is_expected).then_some(()).ok_or(BlockViolation::FirstTransaction)
     }
 

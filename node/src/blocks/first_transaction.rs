@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use prost::Message as _;
 use quorate_core::{
-    access::{Grant, LEDGER_PREFIX, Role},
+    access::{FIRST_CLIENT, Grant, LEDGER_PREFIX, MAX_GRANTS, Role},
     answer::KeyRange,
     entry::MAX_OPS,
     hardening::HARDENING_KEY,
@@ -32,10 +32,6 @@ use crate::{
 
 /// The ledger with which every cluster starts.
 pub(crate) const DEFAULT_LEDGER: &str = "default";
-
-/// The principal whose certificate is created with a cluster that has access control enabled. It may read, write and approve in every
-/// ledger, but not lift a refusal: its key is the one that gets copied to build machines.
-const FIRST_CLIENT: &str = "client";
 
 /// The key and the value of a system record.
 type Record = (Vec<u8>, Vec<u8>);
@@ -158,7 +154,7 @@ fn of_new_cluster(cluster: &Cluster, default_ledger: Record) -> Vec<Record> {
             records.push(feature(features::HARDENING));
         }
         records.push((system::ACCESS_KEY.to_vec(), system::AccessRecord { closed: true }.encode_to_vec()));
-        records.extend(first_client(cluster, key));
+        records.extend(first_client(cluster, key, client_roles("*").into()));
     }
     records
 }
@@ -179,7 +175,11 @@ fn of_continuation(
     records.extend(nodes(cluster));
     // The keys in the history are not valid here, because they may have been revoked after the backup.
     if let Some(key) = cluster.first_client.as_ref().filter(|_| view.cluster().access.is_closed()) {
-        records.extend(first_client(cluster, key));
+        records.extend(first_client(
+            cluster,
+            key,
+            inherited_roles(view.cluster().access.grants(FIRST_CLIENT)),
+        ));
     }
     Ok(records)
 }
@@ -218,20 +218,42 @@ fn feature(newest: u32) -> Record {
 /// Replaces the roles of the first client with those that release 0.3.0 gave it. A follower that catches up from the start of the
 /// log must accept the first transaction of a cluster that was founded then.
 pub(crate) fn as_of_release_0_3(mut records: Vec<Record>) -> Vec<Record> {
-    let (key, value) = client_principal(&[Role::Notary]);
+    let (key, value) = client_principal(vec![Grant::new(Role::Notary, "*")]);
     if let Some(record) = records.iter_mut().find(|record| record.0 == key) {
         record.1 = value;
     }
     records
 }
 
-fn client_principal(roles: &[Role]) -> Record {
-    let grants = roles.iter().map(|role| Grant::new(*role, "*")).collect();
+/// The first client may read, write and approve, but not lift a refusal: its key is the one that gets copied to build machines.
+fn client_roles(ledgers: &str) -> [Grant; 2] {
+    [Role::Builder, Role::Writer].map(|role| Grant::new(role, ledgers))
+}
+
+/// What a history allowed the first client, as far as a new cluster would allow it too.
+fn inherited_roles(grants: &[Grant]) -> Vec<Grant> {
+    let limited = grants.iter().flat_map(|grant| match grant.role() {
+        Role::Administrator => client_roles("*").to_vec(),
+        Role::Notary => client_roles(&grant.ledger).to_vec(),
+        Role::Verifier | Role::Auditor | Role::Reader | Role::Writer | Role::Builder => vec![grant.clone()],
+        _ => Vec::new(),
+    });
+    let mut roles = Vec::new();
+    for grant in limited {
+        // An invalid record would keep the cluster from ever starting.
+        if !roles.contains(&grant) && roles.len() < MAX_GRANTS {
+            roles.push(grant);
+        }
+    }
+    roles
+}
+
+fn client_principal(grants: Vec<Grant>) -> Record {
     let principal = system::PrincipalRecord { name: FIRST_CLIENT.to_owned(), grants };
     (system::principal_key(FIRST_CLIENT), principal.encode_to_vec())
 }
 
-fn first_client(cluster: &Cluster, key: &Bytes) -> [Record; 2] {
+fn first_client(cluster: &Cluster, key: &Bytes, grants: Vec<Grant>) -> [Record; 2] {
     let credential = system::CredentialRecord {
         cluster_id: Bytes::copy_from_slice(cluster.id.as_bytes()),
         principal: FIRST_CLIENT.to_owned(),
@@ -239,8 +261,23 @@ fn first_client(cluster: &Cluster, key: &Bytes) -> [Record; 2] {
         note: "made with the cluster".to_owned(),
         ..system::CredentialRecord::default()
     };
-    [
-        client_principal(&[Role::Builder, Role::Writer]),
-        (system::credential_key(&credential.id()), credential.encode_to_vec()),
-    ]
+    [client_principal(grants), (system::credential_key(&credential.id()), credential.encode_to_vec())]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_continuation_gives_the_first_client_no_more_than_it_had() {
+        assert_eq!(inherited_roles(&[]), []);
+        let reader = [Grant::new(Role::Reader, "a")];
+        assert_eq!(inherited_roles(&reader), reader);
+        let lifting = [Role::Notary, Role::Writer, Role::Eraser].map(|role| Grant::new(role, "a"));
+        assert_eq!(inherited_roles(&lifting), client_roles("a"));
+        let most: Vec<_> = (0..MAX_GRANTS).map(|at| Grant::new(Role::Notary, format!("l{at}"))).collect();
+        system::PrincipalRecord { name: FIRST_CLIENT.to_owned(), grants: inherited_roles(&most) }
+            .validate()
+            .unwrap();
+    }
 }

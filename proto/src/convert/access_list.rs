@@ -67,7 +67,7 @@ fn shown_credential(record: &CredentialRecord) -> v1::Credential {
     }
 }
 
-fn shown_issuer(record: &IssuerRecord, revision: Option<u64>) -> v1::Issuer {
+pub(super) fn shown_issuer(record: &IssuerRecord, revision: Option<u64>) -> v1::Issuer {
     let claim =
         |claim: &ClaimPattern| v1::ClaimPattern { name: claim.name.clone(), value: claim.value.clone() };
     let rule = |rule: &LoginRule| v1::LoginRule {

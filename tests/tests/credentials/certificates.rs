@@ -94,7 +94,7 @@ fn a_ca_vouches_for_matching_names_while_their_certificates_are_valid() {
 }
 
 #[test]
-fn a_certificate_that_cannot_connect_is_refused_and_an_expired_one_is_pointed_out() {
+fn a_certificate_is_registered_only_if_it_can_connect_and_only_until_it_expires() {
     let cluster = node();
     let operator = operator(&cluster);
     let add = "access add app --role notary --ledger default --certificate app.crt";
@@ -108,7 +108,12 @@ fn a_certificate_that_cannot_connect_is_refused_and_an_expired_one_is_pointed_ou
         says(&operator, add, 2, why);
     }
     issue(&cluster, &ca("root", None), "spiffe://corp/app", now_s() - 60);
-    says(&operator, &format!("{add} --quiet"), 0, "the certificate expired on");
+    says(&operator, add, 2, "the certificate expired on");
+    issue(&cluster, &ca("root", None), "spiffe://corp/app", 4_000_000_000);
+    for options in ["", " --if-not-exists"] {
+        let key = ok(&operator, &format!("{add} -o json{options}")).document();
+        assert!(key["expires_at"].as_str().unwrap().starts_with("2096-10-02T07:06:40"), "{key}");
+    }
 }
 
 #[test]

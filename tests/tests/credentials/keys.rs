@@ -1,5 +1,6 @@
 //! Options and commands that would otherwise do less, or more, than their user expects.
 
+use quorate_tests::shell::Shell;
 use serde_json::json;
 
 use super::support::{ISSUER_URL, TokenSigner, machine, node, ok, operator, restore, says};
@@ -19,8 +20,8 @@ fn no_option_is_ignored_and_no_public_risk_goes_unmentioned() {
     says(
         &operator.clone().with("QUORATE_API_KEY_FILE", "guest.key"),
         "put k v -q",
-        0,
-        "the API key is not used",
+        2,
+        "each says who is calling",
     );
     says(&operator, "access revoke guest --all --ledger other", 2, "--ledger would have no effect");
     says(&operator, "access revoke guest --all --prefix a/", 2, "cannot be used with");
@@ -76,9 +77,11 @@ fn the_duty_to_sign_survives_a_rotation_a_theft_and_a_restore() {
             "access issuer add ci --url {ISSUER_URL} --audience q --keys-file keys.json --name release --claim sub=sa"
         ),
     );
+    ok(&operator, "access revoke client --all");
     ok(&operator, "backup create --to backup");
 
     let restored = restore(&cluster, &[]);
+    says(&Shell::of(&restored), "put k v", 1, "client may not");
     let operator = super::support::operator(&restored);
     ok(&operator, "access issuer enable ci");
     let job = machine(&restored, "job").with("QUORATE_ID_TOKEN", signer.token("sa", "q", 600));

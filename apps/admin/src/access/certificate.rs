@@ -11,6 +11,9 @@ use x509_parser::pem::Pem;
 use x509_parser::prelude::{FromDer as _, SubjectPublicKeyInfo, X509Certificate};
 use x509_parser::public_key::PublicKey;
 
+/// The year 4096. Tools write this date or a later one, such as that of RFC 5280 §4.1.2.5, for a certificate without an end.
+const NEVER_S: u64 = 67_090_118_400;
+
 /// A file holds no certificate, or one that cannot be used.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages describe the variants")]
@@ -44,7 +47,7 @@ pub enum CertificateError {
 pub struct ClientKey {
     /// The DER of its SubjectPublicKeyInfo.
     pub public_key: Vec<u8>,
-    /// When the certificate expires, if there is one.
+    /// When the certificate expires, if there is one and it has an end.
     pub expires_at: Option<Micros>,
     certificate: Option<Vec<u8>>,
 }
@@ -64,7 +67,7 @@ impl ClientKey {
         let expires_s = u64::try_from(certificate.validity().not_after.timestamp()).unwrap_or_default();
         Ok(Self {
             public_key: certificate.public_key().raw.to_vec(),
-            expires_at: Micros::from_secs(expires_s),
+            expires_at: Micros::from_secs(expires_s).filter(|_| expires_s < NEVER_S),
             certificate: Some(pem.contents.clone()),
         })
     }

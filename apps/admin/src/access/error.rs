@@ -37,6 +37,12 @@ pub enum AccessError {
     #[error("the issuer {0} already has this URL, audience and source of keys")]
     SameIssuer(String),
     #[error(transparent)]
+    OpenRule(Box<quorate_proto::convert::OpenRule>),
+    #[error(
+        "the new rule would restrict nothing, because {issuer} has a wider one for {principal}: {claims}"
+    )]
+    WiderRule { issuer: String, principal: String, claims: String },
+    #[error(transparent)]
     KeySet(#[from] quorate_core::login::KeySetError),
     #[error("the record {key} of the audit trail cannot be read: {source}")]
     Record { key: String, source: serde_json::Error },

@@ -8,6 +8,7 @@ use super::credentials::without_keys;
 use super::error::AccessError;
 use super::listing::all_issuers;
 use super::retry::change;
+use super::rules::refuse_narrower_rule;
 
 /// Where the nodes get the public keys of an identity provider. Setting one source replaces the other.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -110,6 +111,9 @@ fn with_change(now: &Access, new: &IssuerChange) -> Result<AccessChange, AccessE
     let mut issuer =
         known.cloned().unwrap_or_else(|| Issuer { name: new.issuer.clone(), ..Issuer::default() });
     issuer.allows_choice |= known.is_none() && new.client_id.is_some() && now.supports_client_options;
+    if let Some(rule) = new.rule.as_ref().filter(|rule| !issuer.rules.contains(rule)) {
+        refuse_narrower_rule(&issuer, rule)?;
+    }
     new.apply_to(&mut issuer);
     if issuer.url.is_empty() && issuer.certificates.is_empty() {
         return Err(match named(now, &new.issuer) {
@@ -187,6 +191,7 @@ mod tests {
     use quorate_client::ClaimPattern;
 
     use super::*;
+    use crate::access::refuse_open_rules;
 
     fn rule(principal: &str, subject: &str) -> IssuerChange {
         let claims = vec![ClaimPattern { name: "sub".into(), value: subject.into() }];
@@ -213,6 +218,22 @@ mod tests {
         assert_eq!(without_rules(&two, |_, rule| rule.principal == "ci:other"), one.issuers);
         assert_eq!(without_rules(&two, |_, _| true)[0].rules, []);
         assert_eq!(without_rules(&two, |_, _| false), []);
+    }
+
+    #[test]
+    fn an_open_rule_is_refused_unless_it_is_stored_for_that_provider() {
+        let open = IssuerChange { url: first().url, ..rule("ci:app", "repo:acme*") };
+        let is_refused = |now: &Access, change: &IssuerChange| {
+            matches!(
+                refuse_open_rules(now, &with_change(now, change).unwrap()),
+                Err(AccessError::OpenRule(_))
+            )
+        };
+        assert!(is_refused(&Access::default(), &open));
+        let stored = apply(&Access::default(), &open);
+        assert!(!is_refused(&stored, &rule("ci:other", "repo:acme/*")));
+        assert!(is_refused(&stored, &rule("ci:other", "repo:acme*")));
+        assert!(is_refused(&stored, &IssuerChange { url: Some("https://gitlab.com".into()), ..open }));
     }
 
     #[test]

@@ -36,8 +36,10 @@ pub use issuers::{IssuerChange, KeySource, change_issuer, enable_issuer, remove_
 pub use keys::{KeyState, add_key, must_sign, next_key_signs};
 pub(crate) use listing::{all_issuers, listing, proven_access};
 pub use mode::{Lockout, set_closed};
+pub use quorate_proto::convert::OpenRule;
 pub use registered::{KeyMismatch, WantedKey};
 pub use retry::change;
 pub(crate) use retry::{is_retryable, refuse_unsupported};
 pub use rules::is_wider_rule;
+pub(crate) use rules::refuse_open_rules;
 pub(crate) use trails::{is_unwritten, owns_control, trails_under};

@@ -3,6 +3,7 @@
 use quorate_client::{Access, AccessChange, Client, Error, Issuer, Outcome};
 
 use super::error::AccessError;
+use super::rules::refuse_open_rules;
 
 /// How often a change is decided again because somebody else was faster.
 const ATTEMPTS: usize = 5;
@@ -20,6 +21,7 @@ pub async fn change(
             return Ok(now);
         }
         refuse_unsupported(&now, &wanted)?;
+        refuse_open_rules(&now, &wanted)?;
         match client.change_access(wanted).await {
             Err(error) if is_retryable(&error) => failed = Some(error),
             written => drop(written?),

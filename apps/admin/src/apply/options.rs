@@ -3,7 +3,7 @@
 /// What happens to access that is not declared.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Undeclared {
-    /// It is reported, and stays.
+    /// It stays, and is reported in the plan. The caller must check [`Plan::excess_access`](super::Plan::excess_access).
     #[default]
     Report,
     /// It is removed.

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use futures::{StreamExt as _, stream};
 use quorate_client::{Access, AccessChange, Client, LedgerInfo};
 use quorate_config::nearest;
+use quorate_core::access::FIRST_CLIENT;
 use quorate_core::hardening::SystemRecords;
 use quorate_core::login::issuer_key;
 use quorate_sigstore::{Log, Signers};
@@ -16,9 +17,9 @@ use super::declaration::Declaration;
 use super::error::ApplyError;
 use super::ledgers::{CONCURRENT_READS, is_junk, read_signers};
 use super::options::{Options, Undeclared};
-use super::roles::Trails;
+use super::roles::{Trails, is_first_client_unchanged};
 use super::{history, signers};
-use crate::access::{proven_access, refuse_unsupported, trails_under};
+use crate::access::{OpenRule, proven_access, refuse_open_rules, refuse_unsupported, trails_under};
 use crate::trail::{self, find};
 
 /// Compares a declaration with a cluster, and applies it. The client must be that of an administrator.
@@ -45,6 +46,8 @@ pub struct Plan {
     pub warnings: Vec<String>,
     /// Whether it gives access while the history may still lack the revocations that a restore has lost.
     pub(super) is_restore_pending: bool,
+    /// Whether the principal `client` is not declared, and is unchanged since the cluster was created.
+    has_initial_client: bool,
     pub(super) steps: Vec<(Step, Vec<Change>)>,
 }
 
@@ -61,6 +64,16 @@ impl Plan {
     /// The changes, in the order in which they are made.
     pub fn changes(&self) -> impl Iterator<Item = &Change> {
         self.steps.iter().flat_map(|(_, changes)| changes)
+    }
+
+    /// The undeclared access that someone has granted, or that was deleted from the declaration. If there is any, the declaration
+    /// is not in force.
+    ///
+    /// That leaves out the roles that a new cluster gives to `client`, because no first declaration would succeed otherwise.
+    pub fn excess_access(&self) -> impl Iterator<Item = &Change> {
+        self.undeclared
+            .iter()
+            .filter(|it| !(self.has_initial_client && it.kind == Kind::Principal && it.name == FIRST_CLIENT))
     }
 
     /// A ledger that accepts no writes must not hold up the other changes, among which may be revocations.
@@ -204,9 +217,14 @@ impl Reconciler<'_> {
             access.refuse_lockout(now, client.public_key().as_deref())?;
         }
         refuse_unsupported(now, &access.write)?;
+        refuse_open_rules(now, &access.write)?;
         if !options.restore_revoked {
             history::mark_access(client, now, &mut access).await?;
         }
+        let open_rules = declaration.issuers.values().flat_map(OpenRule::all_of);
+        plan.warnings.extend(open_rules.map(|rule| format!("{rule}: {}", rule.advice())));
+        plan.has_initial_client =
+            !declaration.principals.contains_key(FIRST_CLIENT) && is_first_client_unchanged(now);
         if !now.closed {
             let warning =
                 "access control is disabled, so anyone can read and write; `quorate access close` enables it";

@@ -1,12 +1,13 @@
 //! The difference between the declared roles of a principal and those that it has. Pure.
 
-use quorate_client::Grant;
-use quorate_core::access::{Right, Role};
+use quorate_client::{Access, Grant};
+use quorate_core::access::{FIRST_CLIENT, Right, Role};
 use quorate_core::display;
 use quorate_trail::names;
 
 use super::change::{Action, Change, Kind};
 use crate::access::derived::{covers, derived, includes, missing, remaining};
+use crate::access::grants_of;
 
 pub(super) const RIGHTS: [Right; 10] = [
     Right::Prove,
@@ -91,6 +92,16 @@ pub(super) fn reconcile(
         }
     }
     roles
+}
+
+/// Whether the first client is as `init` created it: with the same roles, and without further keys.
+pub(super) fn is_first_client_unchanged(now: &Access) -> bool {
+    // Creating a trail can add a role on its control ledger.
+    let own = grants_of(now, FIRST_CLIENT).iter().filter(|grant| names::of_control(&grant.ledger).is_none());
+    let roles: Vec<_> =
+        own.map(|it| (it.role.as_str(), it.ledger.as_str(), it.key_prefix.is_empty())).collect();
+    let keys = now.credentials.iter().filter(|key| key.principal == FIRST_CLIENT).count();
+    keys == 1 && roles == [(Role::Builder.name(), "*", true), (Role::Writer.name(), "*", true)]
 }
 
 /// The grants that follow from these on the ledgers of trails.

@@ -23,7 +23,6 @@ use super::signers_in_force::SignersInForce;
 use super::succession::Succession;
 use crate::error::Error;
 use crate::format::entry::Entry;
-use crate::signer::report::Signer;
 
 /// The state of a log after the transactions that have been checked.
 #[derive(Debug, Clone, Default)]
@@ -100,7 +99,7 @@ impl Replay {
         for credential in entry.credentials() {
             let standing = self.signers.get()?.standing_on_admission(credential, transaction.time);
             if standing.names().is_empty() {
-                let signer = Signer { credential: credential.clone(), standing };
+                let signer = self.signers.get()?.signer(credential, standing);
                 return Err(Error::SignerRefused(format!("it is signed by {signer}")));
             }
         }

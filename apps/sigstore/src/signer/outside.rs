@@ -89,7 +89,7 @@ impl Signers {
             Some(since) if signed_at.is_some() || since <= stored_at => Standing::Untrusted(since),
             _ => Standing::Unregistered(problem),
         };
-        Some(OutsideSignature { signer: Signer { credential: credential.clone(), standing }, signed_at })
+        Some(OutsideSignature { signer: self.signer(credential, standing), signed_at })
     }
 
     /// The latest time that a document of the root proves for this signer's signature, or why there is none.

@@ -45,6 +45,20 @@ fn matches_uri(pattern: &str, uri: &str) -> bool {
         })
 }
 
+/// Whether an identity is that of a CI workflow, which any repository that can call the workflow gets.
+pub(crate) fn is_workflow(identity: &str) -> bool {
+    identity.contains("://") && identity.contains('@')
+}
+
+/// Whether the repository `source` neither contains the workflow `identity`, nor is covered by the pattern.
+pub(crate) fn is_outside_call(pattern: &str, identity: &str, source: &str) -> bool {
+    let repository = format!("{source}/");
+    let location = pattern.split_once('@').map_or(pattern, |(location, _)| location);
+    // Hosting services ignore the case of a repository's name.
+    let is_own = identity.to_ascii_lowercase().starts_with(&repository.to_ascii_lowercase());
+    !is_own && !matches_location(location, &repository)
+}
+
 /// Like [`matches_wildcard`], except that a path cannot supply the end of a host name, as in `https://*.example.org/*`.
 pub(crate) fn matches_location(pattern: &str, location: &str) -> bool {
     let is_same_host = match host(pattern) {

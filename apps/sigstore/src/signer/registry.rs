@@ -97,7 +97,7 @@ impl Signers {
     /// Adds a rule to a signer, whether or not it is registered. No untrust is lifted.
     pub fn register(&mut self, name: &str, definition: &RuleDefinition) -> Result<(), Error> {
         let rule = self.rule_for(definition);
-        if self.rules_of(name).is_empty() { self.allow(name, &rule) } else { self.rotate(name, &rule) }
+        if self.rules_of(name).is_empty() { self.allow(name, &rule) } else { self.add(name, &rule) }
     }
 
     /// Removes one rule from a signer, if it has that rule.
@@ -143,7 +143,22 @@ impl Signers {
     }
 
     /// Gives a registered signer a further rule under the same name. Its earlier rules stay, and no untrust is lifted.
+    ///
+    /// A rule that only narrows an earlier one is refused, because it would restrict nothing.
     pub fn rotate(&mut self, name: &str, rule: &Rule) -> Result<(), Error> {
+        let existing = self.rules_of(name);
+        if let Some(wider) = existing.iter().find(|own| own.is_wider_than(rule) && !existing.contains(&rule))
+        {
+            let problem = format!(
+                "it would restrict nothing, because {name} has the wider rule {wider}; `quorate sigstore rotate {name} --replace` \
+                 replaces its rules"
+            );
+            return Err(Error::invalid("rule", problem));
+        }
+        self.add_to_registered(name, rule)
+    }
+
+    fn add_to_registered(&mut self, name: &str, rule: &Rule) -> Result<(), Error> {
         if self.rules_of(name).is_empty() {
             let problem =
                 format!("{name} is not registered; `quorate sigstore allow` registers a new signer");
@@ -154,7 +169,7 @@ impl Signers {
 
     /// Like [`Self::rotate`], but removes the signer's other rules, so that what only they admitted no longer counts.
     pub fn replace(&mut self, name: &str, rule: &Rule) -> Result<(), Error> {
-        self.rotate(name, rule)?;
+        self.add_to_registered(name, rule)?;
         self.rules.retain(|label, _| name_in(label) != name);
         self.rules.insert(name.to_owned(), rule.clone());
         self.drop_unused_roots();

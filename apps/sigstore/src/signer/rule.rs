@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::certificate::read_authorities;
 use super::credential::{Credential, SignerId};
-use super::pattern::{matches_identity, matches_location};
+use super::pattern::{is_outside_call, is_workflow, matches_identity, matches_location};
 use crate::error::Error;
 use crate::format::json::Base64;
 
@@ -68,7 +68,7 @@ pub struct IdentityPattern<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Matching {
     Strict,
-    /// As the gateways of earlier releases read it: `*` is any text.
+    /// As the gateways of earlier releases read it: `*` is any text, and any repository may call a workflow.
     Plain,
 }
 
@@ -95,6 +95,8 @@ impl Rule {
     }
 
     /// Also requires the certificate to name a source repository and a ref that match these patterns.
+    ///
+    /// Without a repository, a workflow counts only if it built its own repository, or one that the identity's pattern covers.
     pub fn with_source(mut self, repository: Option<&str>, reference: Option<&str>) -> Result<Self, Error> {
         if repository == Some("") {
             return Err(Error::invalid("source repository", "it may not be empty"));
@@ -160,14 +162,10 @@ impl Rule {
         }
     }
 
-    /// Whether it admits identities of `stricter` from sources that `stricter` excludes, as far as their patterns show.
-    pub fn is_looser_than(&self, stricter: &Self) -> bool {
-        let (Kind::Identity(own), Kind::Identity(other)) = (&self.0, &stricter.0) else { return false };
-        let overlaps =
-            matches_wildcard(&own.pattern, &other.pattern) || matches_wildcard(&other.pattern, &own.pattern);
-        let lacks_repository = own.source_repository.is_none() && other.source_repository.is_some();
-        let lacks_ref = own.source_ref.is_none() && other.source_ref.is_some();
-        own.issuer == other.issuer && overlaps && (lacks_repository || lacks_ref)
+    /// Whether it admits everything that `narrow` does and more, as far as their patterns show.
+    pub(super) fn is_wider_than(&self, narrow: &Self) -> bool {
+        let has_same_authority = self.authorities() == narrow.authorities() && self.root() == narrow.root();
+        has_same_authority && self.covers(narrow) && !narrow.covers(self)
     }
 
     /// Whether it is about every signer that `narrow` is about, as far as their patterns show, and both are for the log or both are for
@@ -178,7 +176,13 @@ impl Rule {
         };
         let is_about_all = match (self.identity_pattern(), narrow.identity_pattern()) {
             (Some(wide), Some(narrow)) => {
+                let adds_callers = wide.source_repository.is_none()
+                    && narrow.pattern.contains("://")
+                    && narrow
+                        .source_repository
+                        .is_some_and(|it| is_outside_call(wide.pattern, narrow.pattern, it));
                 wide.issuer == narrow.issuer
+                    && !adds_callers
                     && matches_wildcard(wide.pattern, narrow.pattern)
                     && source_covers(wide.source_repository, narrow.source_repository)
                     && source_covers(wide.source_ref, narrow.source_ref)
@@ -216,7 +220,7 @@ impl Rule {
     }
 
     /// The key, or the pattern read as one identity.
-    pub(super) fn signer(&self) -> SignerId {
+    pub fn signer(&self) -> SignerId {
         match &self.0 {
             Kind::Key(key) | Kind::OutsideKey { key, .. } => SignerId::key(sha256(&[&key.0])),
             Kind::Identity(identity) => SignerId::identity(&identity.pattern),
@@ -239,6 +243,16 @@ impl Rule {
         }
         if matching == Matching::Strict && !matches_identity(&rule.pattern, *kind, identity) {
             return Err(format!("the pattern {} does not match its identity part by part", rule.pattern));
+        }
+        if matching == Matching::Strict
+            && rule.source_repository.is_none()
+            && let Some(source) = &certificate.source_repository
+            && is_workflow(identity)
+            && is_outside_call(&rule.pattern, identity, source)
+        {
+            return Err(format!(
+                "its workflow was called by {source}, and only a rule with `--source-repository {source}` admits that"
+            ));
         }
         for (what, required, claimed) in [
             ("source repository", &rule.source_repository, &certificate.source_repository),

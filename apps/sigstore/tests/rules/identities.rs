@@ -113,14 +113,51 @@ fn a_required_source_must_be_claimed_by_the_certificate() {
         let description = format!("{issuer} {claims:?}");
         let credential =
             credential(&vendor, |it| it.custom_extensions = [vec![claim(8, issuer)], claims].concat());
-        let loose = rule(&vendor, WORKFLOW, issuer);
-        let strict = loose.clone().with_source(Some("https://github.com/org/*"), Some(MAIN)).unwrap();
-        assert!(
-            admits(&loose, &credential) && loose.is_looser_than(&strict) && !strict.is_looser_than(&loose)
-        );
+        let strict = rule(&vendor, WORKFLOW, issuer)
+            .with_source(Some("https://github.com/org/*"), Some(MAIN))
+            .unwrap();
         assert_eq!(admits(&strict, &credential), is_admitted, "{description}");
     }
     assert!(rule(&vendor, WORKFLOW, ISSUER).with_source(None, Some("main")).is_err());
+}
+
+#[test]
+fn a_workflow_that_another_repository_calls_counts_only_if_the_rule_covers_the_caller() {
+    const STRANGER: &str = "https://git.example/stranger/app";
+    let vendor = Vendor::new();
+    for (pattern, required, source, is_admitted) in [
+        (WORKFLOW, None, "https://git.example/Vendor/tool", true),
+        (WORKFLOW, None, "https://git.example/vendor/to", false),
+        (WORKFLOW, None, STRANGER, false),
+        (WORKFLOW, Some(STRANGER), STRANGER, true),
+        (WORKFLOW, Some("*"), STRANGER, true),
+        ("https://git.example/vendor/*@refs/heads/main", None, "https://git.example/vendor/app", true),
+        ("https://git.example/vendor/*", None, STRANGER, false),
+    ] {
+        let credential = credential(&vendor, |it| it.custom_extensions.push(claim(12, source)));
+        let rule = rule(&vendor, pattern, ISSUER).with_source(required, None).unwrap();
+        assert_eq!(admits(&rule, &credential), is_admitted, "{rule} {source}");
+    }
+}
+
+#[test]
+fn a_rule_that_only_narrows_another_must_replace_it() {
+    let plain = rule(&Vendor::new(), WORKFLOW, ISSUER);
+    let from = |repository, reference| plain.clone().with_source(repository, reference).unwrap();
+    let any_caller = from(Some("*"), None);
+    for (first, second, is_added) in [
+        (&plain, &from(None, Some("refs/heads/main")), false),
+        (&plain, &from(Some("https://git.example/vendor/tool"), None), false),
+        (&plain, &from(Some("https://git.example/vendor/app"), None), true),
+        (&plain, &any_caller, true),
+        (&any_caller, &plain, false),
+    ] {
+        let mut signers = Signers::default();
+        signers.allow("ci", first).unwrap();
+        assert_eq!(signers.rotate("ci", second).is_ok(), is_added, "{first} {second}");
+        signers.replace("ci", second).unwrap();
+        assert_eq!(signers.rules_of("ci"), [second]);
+    }
 }
 
 #[test]

@@ -249,6 +249,25 @@ async fn a_later_log_keeps_the_outside_signers_and_takes_no_entries_from_them() 
 }
 
 #[tokio::test]
+async fn an_identity_counts_only_if_no_stricter_signer_refuses_the_signature() {
+    let consumer = Consumer::new().await;
+    let bundle = consumer.vendor.sign("app", PROVENANCE, now_secs());
+    let names = async || {
+        let attestation = consumer.attestations().await.verify(document(&bundle), &[]).await.unwrap();
+        attestation.signers[0].names().map(str::to_owned).collect::<Vec<_>>()
+    };
+    let other = Vendor::new();
+    consumer.change(|signers| allow(signers, "anyone", &other, "*")).await;
+    assert_eq!(names().await, ["vendor", WORKFLOW]);
+    let add_strict = |signers: &mut Signers| {
+        let rule = consumer.vendor.rule(signers, WORKFLOW).with_source(None, Some("refs/tags/*")).unwrap();
+        signers.allow("releases", &rule).unwrap();
+    };
+    consumer.change(add_strict).await;
+    assert_eq!(names().await, ["vendor"]);
+}
+
+#[tokio::test]
 async fn a_proof_does_not_make_an_approval_for_a_rule_without_that_root() {
     let consumer = Consumer::new().await;
     let local = Rule::identity(WORKFLOW, ISSUER, consumer.vendor.authority_pem().as_bytes()).unwrap();

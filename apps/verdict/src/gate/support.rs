@@ -97,7 +97,7 @@ pub struct Attested {
 /// The maker of a Sigstore signature.
 #[derive(Debug, Clone)]
 pub struct Signer {
-    /// Its registered names; empty unless the signature counts.
+    /// The registered names and the identity by which a policy can list it; empty unless the signature counts.
     pub names: Vec<String>,
     /// The identity in its certificate.
     pub identity: Option<String>,
@@ -110,6 +110,5 @@ pub struct Signer {
 impl Signer {
     pub(super) fn is_registered_as(&self, name: &str) -> bool {
         self.names.iter().any(|own| own == name)
-            || (!self.names.is_empty() && self.identity.as_deref() == Some(name))
     }
 }

@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
 use quorate_admin::access::{
-    CLIENT_SECRET_WARNING, IssuerChange, KeySource, ca_certificates, change_issuer, enable_issuer,
-    is_wider_rule, remove_issuer_rules, subject_of,
+    CLIENT_SECRET_WARNING, IssuerChange, KeySource, OpenRule, ca_certificates, change_issuer, enable_issuer,
+    remove_issuer_rules, subject_of,
 };
 use quorate_client::files::read_text;
-use quorate_client::{Access, Bytes, ClaimPattern, Issuer, LoginRule};
+use quorate_client::{Bytes, ClaimPattern, Issuer, LoginRule};
 use quorate_core::login::{KeySetError, validate_key_set};
 use serde::Serialize;
 
@@ -26,9 +26,9 @@ pub(super) enum Command {
     /// Add an OpenID Connect identity provider or a CA, add a rule to one, or change its settings
     #[command(after_help = "\
 A token maps to the principal of the first rule whose claims all match. A claim value is either
-exact or ends in the wildcard `*`. Put a separator before the wildcard: `team/*` matches team/app,
-whereas `team*` also matches team-x/app. A list matches if any of its values does, and dots select
-nested claims, as in realm_access.roles.
+exact or ends in the wildcard `*`. A list matches if any of its values does, and dots select nested
+claims, as in realm_access.roles. One claim must name an owner, such as a repository, an organisation
+or a group, so `repository=team/*` is accepted, whereas `repository=team*` or a branch alone is not.
 
   quorate access issuer add github --url https://token.actions.githubusercontent.com \\
     --key-in-audience --name ci:app --claim repository=team/app --claim ref=refs/heads/main
@@ -162,7 +162,7 @@ struct ShownRule {
 pub(super) async fn run(session: &Session, command: &Command) -> Result<Document, CliError> {
     let access = match command {
         Command::List => session.client.list_access().await?,
-        Command::Add(args) => add(session, &args.change()?).await?,
+        Command::Add(args) => change_issuer(&session.client, &args.change()?).await?,
         Command::Enable { issuer } => enable_issuer(&session.client, issuer).await?,
         Command::Remove { issuer, name } => {
             remove_issuer_rules(&session.client, issuer, name.as_deref()).await?
@@ -174,25 +174,11 @@ pub(super) async fn run(session: &Session, command: &Command) -> Result<Document
     for warning in access.issuers.iter().filter_map(problem_with_keys) {
         session.output.warn(&warning);
     }
+    for rule in access.issuers.iter().chain(&access.disabled_issuers).flat_map(OpenRule::all_of) {
+        session.output.warn(&format!("{rule}; replace the rule, and {}", rule.advice()));
+    }
     let shown = |issuers: &[Issuer]| issuers.iter().map(Shown::of).collect();
     Ok(Document { issuers: shown(&access.issuers), disabled: shown(&access.disabled_issuers) })
-}
-
-async fn add(session: &Session, change: &IssuerChange) -> Result<Access, CliError> {
-    let access = change_issuer(&session.client, change).await?;
-    let Some(added) = &change.rule else { return Ok(access) };
-    let (issuer, name) = (&change.issuer, &added.principal);
-    let rules = access.issuers.iter().filter(|it| it.name == *issuer).flat_map(|it| &it.rules);
-    for wider in rules.filter(|rule| is_wider_rule(rule, added) && !is_wider_rule(added, rule)) {
-        let claims: Vec<_> =
-            wider.claims.iter().map(|claim| format!("{}={}", claim.name, claim.value)).collect();
-        session.output.warn(&format!(
-            "the new rule restricts nothing, because {issuer} still has a wider one for {name}: {}. To replace it, use `quorate \
-             apply`, or run `quorate access issuer remove {issuer} --name {name}` and add the new rule again",
-            claims.join(", ")
-        ));
-    }
-    Ok(access)
 }
 
 /// Finds settings that earlier releases stored without a warning.

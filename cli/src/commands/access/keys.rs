@@ -7,9 +7,7 @@ use std::time::Duration;
 use quorate_admin::access::{
     ClientKey, KeyMismatch, WantedKey, add_key, credential, must_sign, next_key_signs,
 };
-use quorate_client::files::{
-    check_place_of_secret, create_directory, read_text, write_atomically, write_secret,
-};
+use quorate_client::files::{check_place_of_secret, create_directory, publish, read_text, write_secret};
 use quorate_client::{ApiKey, Credential, Grant, Micros};
 use quorate_context::identity;
 use quorate_core::access::ed25519_key;
@@ -26,7 +24,7 @@ use crate::session::Session;
 /// A key that the cluster is to know.
 #[derive(Debug, clap::Args)]
 pub(super) struct KeyArgs {
-    /// Lifetime of the key, such as 90d [default: valid until revoked]
+    /// Lifetime of the key, such as 90d [default: that of --certificate, or else until revoked]
     #[arg(long = "expires-in", alias = "expires", value_name = "DURATION", value_parser = parse_nonzero_duration)]
     expires: Option<Duration>,
     /// Description of the key; stored permanently and shown by `access list`
@@ -54,8 +52,11 @@ pub(super) struct KeyArgs {
 
 impl KeyArgs {
     /// When a key that is created now expires.
-    fn expires_at(&self) -> Option<Micros> {
-        let lifetime = u64::try_from(self.expires?.as_micros()).unwrap_or(u64::MAX);
+    ///
+    /// Nodes know only the key, so the end of its certificate has no effect unless it is recorded as the key's.
+    fn expires_at(&self, certificate: Option<&ClientKey>) -> Option<Micros> {
+        let Some(lifetime) = self.expires else { return certificate?.expires_at };
+        let lifetime = u64::try_from(lifetime.as_micros()).unwrap_or(u64::MAX);
         Some(Micros::new(clock::now().get().saturating_add(lifetime)))
     }
 }
@@ -126,15 +127,12 @@ pub(super) async fn add(
             (key.public_key()?, Some(key))
         }
     };
-    let expires_at = args.expires_at().map_or(0, Micros::get);
+    let expires_at = args.expires_at(certificate.as_ref()).map_or(0, Micros::get);
     let credential =
         Credential { expires_at, note: args.note.clone(), signs, ..credential(name, public_key) };
     let after = add_key(&session.client, &credential, grant.as_ref()).await?;
     if must_sign(&before, name) && !must_sign(&after, name) {
         session.output.warn(&format!("{name} had to sign its transactions, and no longer has to"));
-    }
-    if let Some(ends) = certificate.and_then(|certificate| certificate.expires_at) {
-        mention_expiry(session, ends, expires_at);
     }
     let exit = tell(session, args, &credential, secret.as_ref())?;
     match args.unsigned {
@@ -153,12 +151,13 @@ async fn find_existing(
     grant: Option<&Grant>,
     args: &KeyArgs,
 ) -> Result<Option<Credential>, CliError> {
-    let (path, public_key) = match (&args.out, &args.certificate) {
+    let certificate = args.certificate.as_deref().map(client_key_in).transpose()?;
+    let (path, public_key) = match (&args.out, args.certificate.as_ref().zip(certificate.as_ref())) {
         (Some(path), _) if args.if_not_exists.finds_file(path)? => {
             (path, identity::read_key(path)?.public_key()?)
         }
         (Some(_), _) => return Ok(None),
-        (None, Some(path)) => (path, client_key_in(path)?.public_key),
+        (None, Some((path, certificate))) => (path, certificate.public_key.clone()),
         (None, None) => {
             return Err(CliError::usage(
                 "--if-not-exists needs a file to check, because a key that was printed cannot be shown again",
@@ -170,7 +169,7 @@ async fn find_existing(
     let wanted = WantedKey {
         principal: name,
         grant,
-        expires_by: args.expires_at(),
+        expires_by: args.expires_at(certificate.as_ref()),
         signs: (args.sign || args.no_sign).then_some(args.sign),
         note: &args.note,
     };
@@ -183,6 +182,9 @@ async fn find_existing(
         KeyMismatch::NoGrants(_) | KeyMismatch::MissingGrant(_) => {
             format!("`quorate access grant {name}` gives it a role")
         }
+        KeyMismatch::ValidLonger if args.certificate.is_some() => format!(
+            "`quorate access key {name} --certificate FILE`, without --if-not-exists, sets the expiry time of the key"
+        ),
         _ => format!(
             "`quorate access list` shows the keys, and `quorate access key {name} --out FILE` writes a new one to another file"
         ),
@@ -225,21 +227,6 @@ fn tell(
     Ok(Exit::Done)
 }
 
-/// The cluster knows only the key, so the dates of a registered certificate have no effect.
-fn mention_expiry(session: &Session, certificate_ends: Micros, key_ends: u64) {
-    let date = time::rfc3339_secs(certificate_ends.as_secs());
-    let advice = "--expires-in limits a key; `quorate access issuer add --ca-file` trusts a CA, and enforces validity dates";
-    if certificate_ends <= clock::now() {
-        session.output.warn(&format!(
-            "the certificate expired on {date}, but its key is accepted all the same: {advice}"
-        ));
-    } else if key_ends == 0 || key_ends > certificate_ends.get() {
-        session
-            .output
-            .hint(&format!("the key stays valid after the certificate expires on {date}: {advice}"));
-    }
-}
-
 /// The public key of a certificate, or one in a file of its own.
 pub(crate) fn client_key_in(path: &Path) -> Result<ClientKey, CliError> {
     let next = "give a file that begins with -----BEGIN CERTIFICATE----- or -----BEGIN PUBLIC KEY-----";
@@ -255,6 +242,10 @@ fn usable_key_in(path: &Path, name: &str, signs: bool) -> Result<ClientKey, CliE
     key.check_usable().map_err(|problem| {
         refused(problem.to_string(), "no client could connect with it: issue another certificate")
     })?;
+    if let Some(end) = key.expires_at.filter(|end| *end <= clock::now()) {
+        let problem = format!("the certificate expired on {}", time::rfc3339_secs(end.as_secs()));
+        return Err(refused(problem, "issue a new certificate"));
+    }
     if signs && ed25519_key(&key.public_key).is_none() {
         let problem = format!("the key of {name} is to be a signing key, and only an Ed25519 key can be");
         return Err(refused(
@@ -293,7 +284,7 @@ pub(super) fn write_certificate(
     } else {
         check_place_of_secret(&cert_key)?;
         write_secret(&cert_key, private.as_bytes())?;
-        write_atomically(&cert, certificate.as_bytes())?;
+        publish(&cert, certificate.as_bytes())?;
     }
     let [cert, cert_key] = [cert, cert_key].map(|path| path.display().to_string());
     let document = Certificate { key_id: key.id()?.to_string(), cert, cert_key };

@@ -229,17 +229,6 @@ async fn apply(
     if after.roots().len() > before.roots().len() && !before.roots().is_empty() {
         output.hint("this trusted root differs from the stored ones; `quorate sigstore update-root` updates each separately");
     }
-    let is_new = |name: &str, rule: &Rule| !before.rules_of(name).contains(&rule);
-    for (strict_name, strict) in after.registrations() {
-        for (name, loose) in after.registrations().filter(|(_, rule)| rule.is_looser_than(strict)) {
-            if is_new(strict_name, strict) || is_new(name, loose) {
-                output.warn(&format!(
-                    "{name} admits {loose} without the source that {strict_name} requires, which is enough for a policy that lists \
-                     {name} or the identity; `quorate sigstore rotate {name} --replace` replaces its rules"
-                ));
-            }
-        }
-    }
     Ok(exit)
 }
 

@@ -21,7 +21,8 @@ listed signatures. cosign itself still accepts them. To retire a key and keep it
 --since 0s.
 
 Artifacts are found through the records and stored attestations of the ledger that --ledger selects.
-Repeat the command to search another ledger.")]
+Repeat the command to search another ledger. If no rule names the signer and none of its signatures is
+found, the untrust is recorded, but the exit code is 4, because the name may be mistyped.")]
 pub(super) struct Args {
     #[command(flatten)]
     signer: SignerArgs,
@@ -48,9 +49,8 @@ pub(super) async fn run(session: &Session, registry: &SignerRegistry, args: &Arg
     let since =
         signers.untrusted().find(|(id, _)| **id == signer).map(|(_, since)| since).unwrap_or_default();
     output.hint(&format!("{signer} is {}", Standing::Untrusted(since)));
-    let mut is_known = false;
+    let mut is_known = signers.rules().values().any(|rule| rule.signer() == signer);
     for (name, _) in signers.registrations().filter(|(_, rule)| key_of(rule).as_ref() == Some(&signer)) {
-        is_known = true;
         warn_of_remaining_keys(&signers, name, output);
     }
     let mut entries = Vec::new();
@@ -60,19 +60,17 @@ pub(super) async fn run(session: &Session, registry: &SignerRegistry, args: &Arg
         is_known = is_known || !log.search_page(&search, u64::MAX, 1).await?.is_empty();
     }
     let exposure = find_exposure(session, registry, &signer, &entries).await?;
-    if !is_known && !exposure.as_ref().is_ok_and(|it| it.has_attestations) {
-        output.warn(
-            "this signer is not a registered key, and no log entry or attestation of it was found: check that you named the right one",
-        );
-    }
+    is_known |= exposure.as_ref().is_ok_and(|it| it.has_attestations);
     let is_searched = exposure.is_ok();
     let document = Document::new(entries, exposure);
     document.warnings.iter().for_each(|warning| output.warn(&text::line(warning)));
-    output.result("sigstore_entries", &document, |document| {
+    let exit = output.result("sigstore_entries", &document, |document| {
         let entries = registry.log().map(|_| describe_entries(&document.entries));
         let artifacts = is_searched.then(|| document.describe_artifacts(&session.ledger_name));
         Vec::from_iter(entries.into_iter().chain(artifacts)).join("\n")
-    })
+    })?;
+    // The untrust is written all the same, because a stolen identity that a pattern admits may not have signed anything yet.
+    if is_known { Ok(exit) } else { Err(CliError::unknown_signer(&signer)) }
 }
 
 /// The inner error says why the ledger was not searched. The right to untrust a signer does not include the right to read it.

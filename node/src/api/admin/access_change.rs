@@ -41,7 +41,12 @@ impl Api {
             return Err(Reason::OperatorOnly.of("closed", problem).into());
         }
         check_not_own(&request.revoked_keys, caller)?;
-        self.write_records(caller, |cluster, view| convert::access_records(request, cluster, view)).await
+        self.write_records(caller, |cluster, view| {
+            let issuers = request.issuers.clone();
+            let records = convert::access_records(request, cluster, view)?;
+            convert::refuse_open_rules(&issuers, view).map(|()| records)
+        })
+        .await
     }
 
     pub(in crate::api) async fn write_hardening(

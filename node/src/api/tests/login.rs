@@ -66,7 +66,7 @@ fn token(changes: &Value) -> String {
 async fn closed(key_in_audience: bool) -> World {
     let world = World::new().await;
     let grant = v1::Grant { role: "notary".into(), ledger: "default".into(), ..v1::Grant::default() };
-    let claims = vec![v1::ClaimPattern { name: "sub".into(), value: "app*".into() }];
+    let claims = vec![v1::ClaimPattern { name: "sub".into(), value: "app".into() }];
     let idle = vec![v1::ClaimPattern { name: "sub".into(), value: "idle".into() }];
     let issuer = v1::Issuer {
         name: "ci".into(),
@@ -146,6 +146,22 @@ async fn a_token_buys_a_login_for_the_key_that_was_announced() {
     world.pass(300);
     let expired = why(world.api.commit(with(JOB, world.request(vec![put("a", "3")]))).await);
     assert!(expired.1.contains("expired"), "{expired:?}");
+}
+
+#[tokio::test]
+async fn no_caller_can_add_a_rule_that_a_stranger_would_match() {
+    let world = closed(false).await;
+    let claims = vec![v1::ClaimPattern { name: "ref".into(), value: "main".into() }];
+    let issuer = v1::Issuer {
+        name: "gitlab".into(),
+        url: "https://gitlab.com".into(),
+        rules: vec![v1::LoginRule { principal: "ci:app".into(), claims }],
+        ..v1::Issuer::default()
+    };
+    let mut request = Request::new(v1::ChangeAccessRequest { issuers: vec![issuer], ..Default::default() });
+    request.extensions_mut().insert(connection(None, true));
+    let refusal = Admin::change_access(&world.api, request).await.unwrap_err();
+    assert!(refusal.message().contains("ref=main names no owner"), "{refusal}");
 }
 
 #[tokio::test]

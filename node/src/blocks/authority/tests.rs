@@ -262,7 +262,8 @@ fn the_first_client_cannot_lift_unless_an_earlier_release_founded_the_cluster() 
         PrincipalRecord { name: "client".to_owned(), grants: vec![Grant::new(role, "*")] }.encode_to_vec()
     };
     let rights_after = |role: Option<Role>| {
-        let follower = Follower::new(|_| ());
+        let follower =
+            Follower::new(|cluster| cluster.hardening.as_mut().unwrap().signed_writes = role.is_none());
         follower.accept(0, &follower.genesis("test"));
         let with = |role| {
             let mut block = follower.first_transaction();
@@ -270,7 +271,7 @@ fn the_first_client_cannot_lift_unless_an_earlier_release_founded_the_cluster() 
             write.unwrap().put.as_mut().unwrap().value = client(role).into();
             block
         };
-        follower.refuse(1, &with(Role::Eraser), "the first transaction");
+        follower.refuse(1, &with(role.map_or(Role::Notary, |_| Role::Eraser)), "the first transaction");
         follower.accept(1, &role.map_or_else(|| follower.first_transaction(), with));
         let (view, ledger) = (follower.node.state.view(), LedgerName::new("any").unwrap());
         [Right::Read, Right::Replace, Right::Approve, Right::Lift]
