@@ -1,4 +1,4 @@
-//! A PostgreSQL server on the loopback address, with a password and a self-signed certificate.
+//! A PostgreSQL server on the loopback address, with a password and a CA of its own.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
@@ -7,6 +7,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use rcgen::{
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType, IsCa,
+    KeyIdMethod, KeyPair, RevokedCertParams, date_time_ymd,
+};
 use tempfile::TempDir;
 
 use crate::cluster::free_ports;
@@ -24,6 +28,8 @@ pub struct Postgres {
     dir: TempDir,
     port: u16,
     server: Option<Child>,
+    /// Whether the server offers TLS after its next restart.
+    pub has_tls: bool,
 }
 
 impl Postgres {
@@ -37,15 +43,17 @@ impl Postgres {
             return None;
         };
         let [port] = free_ports();
-        let mut postgres =
-            Self { binaries, dir: TempDir::new().expect("a temporary directory"), port, server: None };
-        let identity = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");
+        let mut postgres = Self {
+            binaries,
+            dir: TempDir::new().expect("a temporary directory"),
+            port,
+            server: None,
+            has_tls: true,
+        };
+        let rules = "hostssl all certified all cert\nhost all all all scram-sha-256\n";
         postgres.give(postgres.dir.path());
-        for (name, text) in [
-            ("password", PASSWORD.to_owned()),
-            ("server.crt", identity.cert.pem()),
-            ("server.key", identity.signing_key.serialize_pem()),
-        ] {
+        let files = [("password", PASSWORD.to_owned()), ("hba.conf", rules.to_owned())];
+        for (name, text) in files.into_iter().chain(certificates().expect("certificates")) {
             let file = postgres.dir.path().join(name);
             fs::write(&file, text).expect("a file in a temporary directory");
             postgres.give(&file);
@@ -63,10 +71,16 @@ impl Postgres {
     /// Stops the server as a crash would, if it is running, and starts it again.
     pub fn restart(&mut self) {
         self.stop();
-        let settings = ["listen_addresses=127.0.0.1", "unix_socket_directories=", "fsync=off", "ssl=on"];
-        let files = ["ssl_cert_file=../server.crt", "ssl_key_file=../server.key"];
+        let settings = ["listen_addresses=127.0.0.1", "unix_socket_directories=", "fsync=off"];
+        let files = [
+            "ssl_cert_file=../server.crt",
+            "ssl_key_file=../server.key",
+            "ssl_ca_file=../ca.crt",
+            "hba_file=hba.conf",
+        ];
         let mut server = self.command("postgres");
         server.args(["-D", "data", "-p", &self.port.to_string()]).stderr(Stdio::null());
+        server.args(["-c", if self.has_tls { "ssl=on" } else { "ssl=off" }]);
         server.args(settings.iter().chain(&files).flat_map(|setting| ["-c", setting]));
         self.server = Some(server.spawn().expect("PostgreSQL starts"));
         clock::wait_until("PostgreSQL accepts connections", || self.try_query("SELECT 1").is_ok());
@@ -77,9 +91,10 @@ impl Postgres {
         format!("postgresql://mirror@localhost:{}/postgres", self.port)
     }
 
-    /// The server's certificate.
-    pub fn certificate(&self) -> PathBuf {
-        self.dir.path().join("server.crt")
+    /// The directory with `ca.crt`, `revoked.crl`, which revokes the server's certificate, and `certified.crt` and `certified.key`,
+    /// with which the user `certified` can log in once it is created.
+    pub fn files(&self) -> &Path {
+        self.dir.path()
     }
 
     /// Runs statements with `psql` in the schema `quorate`, and returns their output or the error.
@@ -123,6 +138,45 @@ impl Drop for Postgres {
     fn drop(&mut self) {
         self.stop();
     }
+}
+
+/// The server's certificate also names `0.0.0.0`, which leads to the loopback address, but which clients take for another machine.
+fn certificates() -> Result<Vec<(&'static str, String)>, rcgen::Error> {
+    let parameters = |name: &str, serial: u64, hosts: &[&str]| {
+        let mut parameters = CertificateParams::new(Vec::from_iter(hosts.iter().map(ToString::to_string)))?;
+        parameters.distinguished_name.push(DnType::CommonName, name);
+        parameters.serial_number = Some(serial.into());
+        Ok::<_, rcgen::Error>(parameters)
+    };
+    let mut authority = parameters("authority", 1, &[])?;
+    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate()?)?;
+    let (server, client, past) = (KeyPair::generate()?, KeyPair::generate()?, date_time_ymd(2020, 1, 1));
+    let revoked = RevokedCertParams {
+        serial_number: 2_u64.into(),
+        revocation_time: past,
+        reason_code: None,
+        invalidity_date: None,
+    };
+    let revocations = CertificateRevocationListParams {
+        this_update: past,
+        next_update: date_time_ymd(2999, 1, 1),
+        crl_number: 1_u64.into(),
+        issuing_distribution_point: None,
+        revoked_certs: vec![revoked],
+        key_identifier_method: KeyIdMethod::Sha256,
+    };
+    Ok(vec![
+        ("ca.crt", authority.pem()),
+        (
+            "server.crt",
+            parameters("server", 2, &["localhost", "0.0.0.0"])?.signed_by(&server, &authority)?.pem(),
+        ),
+        ("server.key", server.serialize_pem()),
+        ("certified.crt", parameters("certified", 3, &["certified"])?.signed_by(&client, &authority)?.pem()),
+        ("certified.key", client.serialize_pem()),
+        ("revoked.crl", revocations.signed_by(&authority)?.pem()?),
+    ])
 }
 
 fn is_root() -> bool {

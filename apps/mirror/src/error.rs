@@ -18,6 +18,14 @@ pub enum Error {
     /// PostgreSQL reported an error, or cannot be reached.
     #[error("PostgreSQL: {0}")]
     Postgres(#[from] tokio_postgres::Error),
+    /// No connection to PostgreSQL was made.
+    #[error("PostgreSQL: {source}")]
+    Connect {
+        /// What the driver reported.
+        source: tokio_postgres::Error,
+        /// What may help.
+        advice: Option<String>,
+    },
     /// The settings of the database cannot be used.
     #[error("{0}")]
     Settings(String),
@@ -98,7 +106,7 @@ impl Error {
         const TRANSIENT_CLASSES: [&str; 4] = ["08", "40", "53", "57"];
         match self {
             Self::Client(error) => matches!(error, quorate_client::Error::Unavailable { .. }),
-            Self::Postgres(error) => match error.code() {
+            Self::Postgres(error) | Self::Connect { source: error, .. } => match error.code() {
                 Some(state) => TRANSIENT_CLASSES.iter().any(|class| state.code().starts_with(class)),
                 None => {
                     let cause = std::error::Error::source(error);

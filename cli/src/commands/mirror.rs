@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_context::parse_nonzero_duration;
-use quorate_mirror::{Error, Mirror, Source, Target, Updated};
+use quorate_mirror::{Error, Mirror, Server, Source, Target, Updated};
 use serde::Serialize;
 
 use crate::args::{ArchiveArgs, Global};
@@ -21,10 +21,13 @@ const RECONNECT_PAUSE: Duration = Duration::from_secs(1);
 #[command(after_help = "\
 The copy has the tables that `quorate sql --help` lists. Every row is verified as it arrives, and
 the position is committed with the rows, so the command can be stopped or killed at any time. Once
-it has started, it waits out outages of the cluster and of PostgreSQL. Pass the password in
-PGPASSWORD, because other users of the machine can read the arguments. See docs/sql.md.
+it has started, it waits out outages of the cluster and of PostgreSQL.
 
-  quorate mirror 'postgresql://mirror@db.example.com/audit?sslmode=verify-full'
+The URL is completed from the PG variables and files that psql reads. Put the password in ~/.pgpass
+or PGPASSWORD, because other users of the machine can read the arguments. Unless you choose an
+sslmode, another machine must prove its name with TLS. See docs/sql.md.
+
+  quorate mirror 'postgresql://mirror@db.example.com/audit?sslrootcert=ca.crt'
   quorate mirror postgresql:///audit --ledger builds --schema builds --once
   quorate mirror postgresql:///audit --verify")]
 pub(crate) struct Args {
@@ -90,8 +93,7 @@ impl Args {
     fn target(&self) -> Result<Target, CliError> {
         match self.database.split_once(':') {
             Some(("postgresql" | "postgres", _)) => Ok(Target::Postgres {
-                url: self.database.clone(),
-                password: std::env::var("PGPASSWORD").ok().filter(|password| !password.is_empty()),
+                server: Box::new(Server::new(&self.database)?),
                 schema: self.schema.as_deref().unwrap_or(DEFAULT_SCHEMA).to_owned(),
             }),
             Some(("sqlite", _)) if self.schema.is_some() => {
@@ -108,6 +110,9 @@ impl Args {
 
 async fn work(session: &Session, args: &Args, target: &Target) -> Result<Exit, CliError> {
     let mut source = args.source.open(session).await?;
+    if let Target::Postgres { server, .. } = target {
+        session.output.hint(&format!("connecting to the database {}", text::line(&server.to_string())));
+    }
     let mut mirror = Mirror::open(target).await?;
     if args.verify {
         mirror.check_for_loss(&session.client, &session.ledger_name).await?;

@@ -54,11 +54,14 @@ impl From<Error> for CliError {
             Error::Sqlite(_) => {
                 Self::message(Exit::Error, error, format!("if the file is damaged, {REBUILD}"))
             }
-            Error::Postgres(ref source) => {
+            Error::Postgres(ref source) | Error::Connect { ref source, .. } => {
                 let exit = if error.is_outage() { Exit::Unavailable } else { Exit::Error };
                 let cause =
                     std::error::Error::source(source).map(|cause| format!(": {cause}")).unwrap_or_default();
-                let next = "check the URL with psql; the user needs the privilege CREATE on the database or on the schema";
+                let next = match &error {
+                    Error::Connect { advice: Some(advice), .. } => advice.clone(),
+                    _ => "check the URL with psql; the user needs the privilege CREATE on the database or on the schema".to_owned(),
+                };
                 Self::message(exit, format!("{error}{cause}"), next)
             }
         }

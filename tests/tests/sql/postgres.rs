@@ -80,7 +80,7 @@ async fn a_mirror_survives_kills_and_every_modification_is_found() {
 
     finds_modifications(&shell, &postgres);
     reports_what_hides_rows(&shell, &postgres);
-    authenticates_the_server(&shell, &postgres, &cluster);
+    connects_as_psql_does_but_verifies_other_machines(&cluster, &mut postgres);
     converts_format_1_and_follows_a_trail(&shell, &postgres);
 }
 
@@ -202,27 +202,57 @@ fn converts_format_1_and_follows_a_trail(shell: &Shell, postgres: &Postgres) {
     assert_eq!(warnings(), "[]");
 }
 
-fn authenticates_the_server(shell: &Shell, postgres: &Postgres, cluster: &Cluster) {
-    let (own, other) = (postgres.certificate(), cluster.path().join("client/authority.crt"));
-    let url = |host: &str, ca: &std::path::Path| {
-        format!(
-            "{}?sslmode=verify-full&sslrootcert={}",
-            postgres.url().replace("localhost", host),
-            ca.display()
-        )
+fn connects_as_psql_does_but_verifies_other_machines(cluster: &Cluster, postgres: &mut Postgres) {
+    postgres.try_query("CREATE ROLE certified LOGIN SUPERUSER").unwrap();
+    let url = postgres.url();
+    let port = url.rsplit(':').next().unwrap().trim_end_matches("/postgres");
+    let shell = Shell::of(cluster).with("FILES", postgres.files()).with("PGPORT", port);
+    let shell = shell.with("PGUSER", "mirror").with("PGDATABASE", "postgres");
+    let check = |cases: &[(&str, &str, i32, &str)]| {
+        for (before, url, code, words) in cases {
+            let schema = r#"'a"; DROP SCHEMA quorate; --'"#;
+            let ran = run(
+                &shell,
+                *code,
+                &format!("{before} quorate mirror 'postgresql://{url}' --once --schema {schema}"),
+            );
+            assert!(
+                ran.stderr.contains(words) && !ran.stderr.contains("wrong-secret"),
+                "{url}: {}",
+                ran.stderr
+            );
+        }
     };
-    let once = |url: &str| shell.run(["mirror", url, "--once", "--schema", r#"a"; DROP SCHEMA quorate; --"#]);
-    assert_eq!(once(&url("localhost", &own)).code, 0);
-    for refused in [url("127.0.0.1", &own), url("localhost", &other)] {
-        let ran = once(&refused);
-        assert!(ran.code != 0 && ran.stderr.contains("certificate"), "{}", ran.stderr);
-    }
-    let ran = once(&postgres.url().replace('@', ":wrong-secret@"));
-    assert!(
-        ran.code == 1
-            && ran.stderr.contains("password authentication failed")
-            && !ran.stderr.contains("wrong-secret"),
-        "{}",
-        ran.stderr
+    run(
+        &shell,
+        0,
+        &format!(
+            "umask 077; printf '%s\\n' 'other:*:*:*:x' '*:{port}:postgres:mirror:{PASSWORD}' > ~/.pgpass"
+        ),
     );
+    let (own, foreign) = ("PGSSLROOTCERT=$FILES/ca.crt", "PGSSLROOTCERT=$QUORATE_CACERT");
+    let revoked = format!("{own} PGSSLCRL=$FILES/revoked.crl");
+    check(&[
+        ("", "localhost", 0, "sslmode prefer"),
+        ("PGHOST=0.0.0.0 SSL_CERT_FILE=$QUORATE_CACERT", "", 3, "sslrootcert=FILE"),
+        ("SSL_CERT_FILE=$FILES/ca.crt", "0.0.0.0", 0, "sslmode verify-full"),
+        ("", "0.0.0.0?sslmode=require&channel_binding=require", 0, ""),
+        (own, "127.0.0.1", 3, "not valid for name"),
+        (own, "127.0.0.1?sslmode=verify-ca", 0, ""),
+        (foreign, "127.0.0.1?sslmode=verify-ca", 3, "UnknownIssuer"),
+        (&revoked, "127.0.0.1?sslmode=verify-ca", 3, "Revoked"),
+        ("", "mirror:wrong-secret@localhost", 1, "password authentication failed"),
+        ("cp ~/.pgpass ~/open; chmod 644 ~/open; PGPASSFILE=~/open", "localhost", 1, "mode 0600"),
+        ("", "certified@localhost", 1, "client certificate"),
+        ("PGSSLCERT=$FILES/certified.crt PGSSLKEY=$FILES/certified.key", "certified@localhost", 0, ""),
+        ("mkdir ~/.postgresql; cp $FILES/ca.crt ~/.postgresql/root.crt; PGHOST=$FILES,0.0.0.0", "", 0, ""),
+    ]);
+    postgres.has_tls = false;
+    postgres.restart();
+    check(&[
+        ("", "0.0.0.0", 1, "does not support TLS"),
+        ("PGSSLMODE=prefer", "0.0.0.0", 1, "sslmode=disable"),
+        ("PGSSLMODE=disable", "0.0.0.0", 0, ""),
+        ("", "localhost", 0, ""),
+    ]);
 }

@@ -1,10 +1,11 @@
 //! The few operations that a copy needs of its database. Statements name their parameters `$1`, `$2` and so on.
 
+mod libpq;
 mod postgres;
 mod postgres_catalog;
-mod postgres_url;
 mod sqlite;
 
+pub use libpq::Server;
 pub(crate) use postgres::Postgres;
 pub(crate) use sqlite::Sqlite;
 

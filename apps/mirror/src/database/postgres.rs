@@ -10,7 +10,7 @@ use tokio_postgres::Client;
 use tokio_postgres::binary_copy::BinaryCopyInWriter;
 use tokio_postgres::types::{FromSql, IsNull, ToSql, Type, to_sql_checked};
 
-use super::{postgres_catalog, postgres_url};
+use super::{Server, postgres_catalog};
 use crate::cell::Cell;
 use crate::error::Error;
 use crate::rows::Row;
@@ -35,16 +35,13 @@ pub(crate) struct Postgres {
 }
 
 impl Postgres {
-    pub(crate) async fn connect(url: &str, password: Option<&str>, schema: &str) -> Result<Self, Error> {
+    pub(crate) async fn connect(server: &Server, schema: &str) -> Result<Self, Error> {
         if !(1..=MAX_NAME_LENGTH).contains(&schema.len()) {
             return Err(Error::Settings(format!(
                 "the name of a schema must have 1 to {MAX_NAME_LENGTH} bytes"
             )));
         }
-        let (config, tls) = postgres_url::parse(url, password)?;
-        let (client, connection) = config.connect(tls).await?;
-        // If the connection fails, so does the client's next call.
-        tokio::spawn(connection);
+        let client = server.connect().await?;
         let encoding: String = client.query_one("SHOW server_encoding", &[]).await?.try_get(0)?;
         if encoding != "UTF8" {
             return Err(Error::Settings(format!(
