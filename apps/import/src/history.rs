@@ -37,7 +37,7 @@ pub(crate) async fn import(
         let key = cursor::key(&name);
         if attempt(job, &key, tally).await? {
             dropped::delete(job, &key, tally).await?;
-            redacted::warn(job).await?;
+            redacted::find(job, tally).await?;
             return Ok(name);
         }
     }

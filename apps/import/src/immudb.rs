@@ -21,8 +21,8 @@ use quorate_client::{Hash, Micros, PutOptions};
 pub use reqwest::Url;
 use x509_parser::prelude::{FromDer as _, SubjectPublicKeyInfo, parse_x509_pem};
 
-pub use self::connection::Server;
 use self::connection::{Connection, Failure};
+pub use self::connection::{Server, loopback_addresses};
 use self::flaw::Flaw;
 use self::wire::{
     EntriesSpec, ONLY_DIGEST, RAW_VALUE, State, Tx, TxEntry, TxList, TxScanRequest, VerifiableTx,
@@ -64,6 +64,8 @@ pub(crate) struct Database {
 impl Database {
     pub(crate) fn open(options: &Options, observer: Observer<'_>) -> Result<Self, Error> {
         let key = options.public_key.as_deref().map(public_key).transpose()?;
+        let Server { database, address, username, .. } = &options.server;
+        observer(Event::Hint(&format!("connecting to the database {database} at {address} as {username}")));
         let connection = Connection::open(&options.server)?;
         let state: State = connection.call("CurrentState", &()).map_err(|failure| {
             failure.into_error("read the state", "check that the user may read the database")

@@ -58,7 +58,7 @@ pub(crate) struct Journal {
 
 impl Journal {
     pub(crate) fn open(options: &Options, target: Target<'_>, observer: Observer<'_>) -> Result<Self, Error> {
-        let export = Export::open(&options.export, observer)?;
+        let export = Export::open(&options.export)?;
         let unverified = count_unverified(&export, options, observer)?;
         observer(Event::Started { stage: "checking", total: export.files.len() as u64 });
         let (mut chain, mut checked, mut notes) = (Chain::default(), BTreeMap::new(), Notes::default());
@@ -141,6 +141,10 @@ impl Reader for Journal {
                 if (first.max(from)..=last).contains(&unit.number) { sink(unit) } else { Ok(()) }
             })
         })
+    }
+
+    fn doubt(&self) -> Option<&str> {
+        self.export.doubt.as_deref()
     }
 
     fn amendments(&self) -> Option<&Amendments> {

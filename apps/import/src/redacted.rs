@@ -8,17 +8,17 @@ use quorate_core::display;
 use crate::amendments::{Redaction, origin};
 use crate::batch::Job;
 use crate::error::Error;
-use crate::event::Event;
+use crate::report::Tally;
 
-/// Warns about each redacted revision whose data the ledger holds, or may hold.
-pub(crate) async fn warn(job: &Job<'_>) -> Result<(), Error> {
+/// Notes each redacted revision whose data the ledger holds, or may hold.
+pub(crate) async fn find(job: &Job<'_>, tally: &mut Tally) -> Result<(), Error> {
     let redactions = job.source.amendments().into_iter().flat_map(|amendments| &amendments.redactions);
     for Redaction { block, document, table } in redactions {
         let Some(table) = table else {
-            (job.observer)(Event::Warning(&format!(
+            tally.omissions.push(format!(
                 "QLDB redacted the revision of the document {document} in block {block}, which is not in this export: \
                  if it was imported earlier, erase it with `quorate erase`"
-            )));
+            ));
             continue;
         };
         let key = format!("{}{table}/{document}", job.prefix);
@@ -26,12 +26,12 @@ pub(crate) async fn warn(job: &Job<'_>) -> Result<(), Error> {
         while let Some(write) = writes.try_next().await? {
             let value = write.value.filter(|value| !value.value.is_empty());
             if value.as_ref().and_then(origin).is_some_and(|(written_in, _)| written_in == *block) {
-                (job.observer)(Event::Warning(&format!(
+                tally.unerased.push(format!(
                     "QLDB has redacted a revision that was imported earlier, and the ledger still holds its data: run \
                      `quorate erase {} --revision {}`",
                     display::line(&key),
                     write.revision
-                )));
+                ));
             }
         }
     }

@@ -14,6 +14,9 @@ use crate::source::{Entry, Survey};
 /// The largest value that a cluster takes unless it was founded with another limit.
 const USUAL_MAX_VALUE: usize = 4 << 20;
 
+/// The reasons for leaving out an entry that the ledger has, or had until it was removed on purpose.
+const ACCOUNTED_FOR: [&str; 2] = ["repeated", "removed_from_ledger"];
+
 /// The number of entries that a dry run shows.
 const PREVIEWED: usize = 5;
 
@@ -26,7 +29,7 @@ pub struct Preview {
     pub value: Option<Bytes>,
 }
 
-/// The result of a complete import.
+/// The result of an import that has reached the end of its source.
 #[derive(Debug, Clone)]
 pub struct Report {
     /// What the source contains, and how it was checked.
@@ -43,6 +46,10 @@ pub struct Report {
     pub checkpoint: Option<Arc<CertifiedCheckpoint>>,
     /// In a dry run, the first rows of a table, or the first entries of a history that are not imported yet.
     pub preview: Vec<Preview>,
+    /// Why the ledger does not, or may not, reflect everything that the source's database held.
+    pub omissions: Vec<String>,
+    /// The revisions that the source has redacted and the ledger still holds, each with the command that erases it.
+    pub unerased: Vec<String>,
 }
 
 /// The entries of a source, by type.
@@ -76,6 +83,8 @@ pub(crate) struct Tally {
     pub(crate) counts: Counts,
     /// Entries that this run has written, or would have.
     pub(crate) written: usize,
+    pub(crate) omissions: Vec<String>,
+    pub(crate) unerased: Vec<String>,
     transactions: usize,
     largest_value: usize,
     /// `None` unless this is a dry run.
@@ -120,7 +129,11 @@ impl Tally {
     }
 
     pub(crate) fn into_report(self, survey: Survey, name: Option<String>) -> Report {
-        let Self { counts, written, transactions, checkpoint, preview, .. } = self;
+        let Self { counts, written, transactions, checkpoint, preview, mut omissions, unerased, .. } = self;
+        let omitted = counts.left_out.iter().filter(|(what, _)| !ACCOUNTED_FOR.contains(&what.as_str()));
+        omissions.extend(omitted.map(|(what, count)| {
+            format!("entries are left out: {} ({})", display::thousands(*count), what.replace('_', " "))
+        }));
         Report {
             survey,
             name,
@@ -129,12 +142,14 @@ impl Tally {
             transactions,
             checkpoint,
             preview: preview.unwrap_or_default(),
+            omissions,
+            unerased,
         }
     }
 
     pub(crate) fn warnings(&self, is_limit_known: bool) -> Vec<String> {
         let mut warnings = Vec::new();
-        if !self.counts.left_out.is_empty() {
+        if ACCOUNTED_FOR.iter().any(|what| self.counts.left_out.contains_key(*what)) {
             warnings.push("some entries of the source are left out; the report says which".to_owned());
         }
         if !is_limit_known

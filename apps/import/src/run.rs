@@ -71,6 +71,7 @@ pub async fn import(
         observer: &*observer,
     };
     let mut tally = Tally::new(options.dry_run);
+    tally.omissions.extend(source.doubt().map(str::to_owned));
     let result = match source.mode() {
         Mode::Rows { update } => rows::import(&job, *update, &mut tally).await.map(|()| None),
         Mode::History(identity) => {

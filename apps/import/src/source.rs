@@ -39,6 +39,11 @@ pub(crate) trait Reader: Send + Sync {
         None
     }
 
+    /// What the source itself may lack.
+    fn doubt(&self) -> Option<&str> {
+        None
+    }
+
     /// Gives back what is held on a server.
     fn close(&self) {}
 }

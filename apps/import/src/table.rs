@@ -125,10 +125,8 @@ impl Table {
             findings.add(&rows, target, number, key, row)
         });
         observer(Event::Finished);
-        read?
-            .into_iter()
-            .chain(findings.warnings(&rows))
-            .for_each(|warning| observer(Event::Warning(&warning)));
+        read?;
+        findings.warnings(&rows).iter().for_each(|warning| observer(Event::Warning(warning)));
         let Findings { last, first, digest, repeated, .. } = findings;
         let kind = if matches!(rows.format, Format::Csv(_)) { "csv" } else { "jsonl" };
         let (mode, checked) = match rows.options.write {
@@ -200,11 +198,8 @@ impl Findings {
 }
 
 impl Rows {
-    /// Gives each row with its number and its key. Returns a warning if the file may be in another dialect.
-    fn read(
-        &self,
-        sink: &mut dyn FnMut(u64, String, Row) -> Result<(), Error>,
-    ) -> Result<Option<String>, Error> {
+    /// Gives each row with its number and its key.
+    fn read(&self, sink: &mut dyn FnMut(u64, String, Row) -> Result<(), Error>) -> Result<(), Error> {
         let mut number = 0;
         let mut keyed = |row: Row| {
             number += 1;
@@ -221,9 +216,7 @@ impl Rows {
         };
         match &self.format {
             Format::Csv(layout) => layout.read(&self.input, &mut keyed),
-            Format::Jsonl(wrapper) => {
-                jsonl::read(&self.input, wrapper, &self.options.key, &mut keyed).map(|()| None)
-            }
+            Format::Jsonl(wrapper) => jsonl::read(&self.input, wrapper, &self.options.key, &mut keyed),
         }
     }
 }

@@ -8,7 +8,7 @@ mod table;
 use std::sync::{Mutex, PoisonError};
 
 use indicatif::ProgressBar;
-use quorate_import::{Error, ErrorKind, Event, Options, Source};
+use quorate_import::{Error, ErrorKind, Event, Options, Report, Source};
 
 use self::report::Document;
 use crate::args::Global;
@@ -78,8 +78,33 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         )
         .await?;
         let document = Document::new(&session.ledger_name, args.dry_run, &report, stopwatch.elapsed());
-        session.output.result("import", &document, report::table)
+        session.output.result("import", &document, report::table)?;
+        require_complete(session.output, &args.kind, &report)
     })
+}
+
+fn require_complete(output: Output, kind: &Kind, report: &Report) -> Result<Exit, CliError> {
+    report.omissions.iter().chain(&report.unerased).for_each(|problem| output.warn(problem));
+    if !report.unerased.is_empty() {
+        let revisions = text::count(report.unerased.len(), "revision");
+        return Err(CliError::failed(
+            format!("the ledger holds the data of {revisions} that the source has redacted"),
+            "erase them as the warnings say; everything else is imported",
+        ));
+    }
+    let remedy = match kind {
+        _ if report.omissions.is_empty() => return Ok(Exit::Done),
+        Kind::Immudb(immudb::Args { allow_partial: true, .. })
+        | Kind::Qldb(qldb::Args { allow_partial: true, .. }) => {
+            return Ok(Exit::Done);
+        }
+        Kind::Immudb(_) => "export tables and documents as CSV or JSON lines, and import those",
+        _ => "give all exports of the journal, with their manifests",
+    };
+    Err(CliError::failed(
+        "the import is incomplete, as the warnings say",
+        format!("{remedy}; --allow-partial accepts it as it is"),
+    ))
 }
 
 fn printer(output: Output) -> impl Fn(Event<'_>) + Send + Sync {

@@ -23,13 +23,13 @@ fn journals_of_qldb_are_checked_and_imported() {
     redacted_data_stays_out(&shell);
     dropped_tables_are_deleted(&shell);
 
-    assert_eq!(counts(&shell, "quorate import qldb published --name real"), [0, 1]);
-    assert_eq!(counts(&shell, "quorate import qldb published-binary --name real"), [1, 0]);
+    assert_eq!(counts(&shell, "quorate import qldb published --name real --allow-partial"), [0, 1]);
+    assert_eq!(counts(&shell, "quorate import qldb published-binary --name real --allow-partial"), [1, 0]);
     assert!(history(&shell, "VehicleRegistration/JUJgkIcNbhS2goq8RqLuZ4")[0].contains("90.25"));
 
     let part = |blocks: &str| {
         format!(
-            "mkdir -p {blocks} && cp text/*/*/*/*/*.{blocks}.ion {blocks} && quorate import qldb {blocks}"
+            "mkdir -p {blocks} && cp text/*/*/*/*/*.{blocks}.ion {blocks} && quorate import qldb {blocks} --allow-partial"
         )
     };
     assert_eq!(counts(&shell, &format!("{} --values json", part("0-2"))), [0, 3]);
@@ -98,12 +98,13 @@ fn incomplete_and_json_exports_are_not_silent(shell: &Shell) {
     let early = "mkdir early && cp text/*/*/*/*/*0-2.ion early && echo '{keys:[\"Strand.0-2.ion\"]}' > early/A.Strand.completed.manifest";
     let unlisted =
         format!("{early} && cp text/*/*/*/*/*3-4.ion early && quorate import qldb early --dry-run");
-    warned(shell, &unlisted, "no completed manifest lists Strand.3-4.ion");
+    refused(shell, &unlisted, 1, "no completed manifest lists Strand.3-4.ion");
     let unfinished = "echo {} > early/B.started.manifest && quorate import qldb early --dry-run";
-    warned(shell, unfinished, "the export B was started");
+    refused(shell, unfinished, 1, "the export B was started");
+    warned(shell, "quorate import qldb early --dry-run --allow-partial", "the export B was started");
 
     // Blocks 3 and 4 come from Ion, and those on either side from JSON.
-    let mixed = "quorate import qldb json --name json --prefix json/";
+    let mixed = "quorate import qldb json --name json --prefix json/ --allow-partial";
     refused(shell, &format!("cp early/*3-4.ion json && {mixed}"), 1, "give --allow-unverified");
     let report = warned(shell, &format!("{mixed} --allow-unverified"), "5 blocks, starting with block 0");
     assert_eq!(
@@ -121,7 +122,12 @@ fn redacted_data_stays_out(shell: &Shell) {
     for later in ["after/*2-4.ion", "rewritten/*"] {
         let name = &later[..5];
         let both = format!("mkdir {name}-too && cp before/* {later} {name}-too");
-        run(shell, &format!("{both} && quorate import qldb {name}-too --name {name} --prefix {name}/"));
+        run(
+            shell,
+            &format!(
+                "{both} && quorate import qldb {name}-too --name {name} --prefix {name}/ --allow-partial"
+            ),
+        );
         assert_eq!(history(shell, &format!("{name}/Things/eve"))[..2], ["", "{secret: 0}"]);
         let writes = run(shell, &format!("quorate history {name}/Things/eve"));
         let redacted = writes["writes"].as_array().unwrap().iter().find(|write| write["revision"] == "1");
@@ -132,13 +138,17 @@ fn redacted_data_stays_out(shell: &Shell) {
 
 /// Each export is imported on its own, so the documents come from earlier runs.
 fn dropped_tables_are_deleted(shell: &Shell) {
-    let import = |export: &str| format!("quorate import qldb {export} --name steps --prefix steps/");
+    let import =
+        |export: &str| format!("quorate import qldb {export} --name steps --prefix steps/ --allow-partial");
     let keys = || {
         let scan = run(shell, "quorate scan --prefix steps/");
         scan["items"].as_array().unwrap().iter().map(|item| item["key"]["utf8"].clone()).collect::<Vec<_>>()
     };
     run(shell, &import("before"));
-    warned(shell, &import("after-too"), "quorate erase steps/Things/eve --revision 1");
+    let erase = "quorate erase steps/Things/eve --revision 1";
+    refused(shell, &import("after-too"), 1, erase);
+    run(&shell.clone().operator(), &format!("{erase} --i-understand steps/Things/eve"));
+    run(shell, &import("after-too"));
     assert_eq!(keys(), ["steps/Things/new"]);
     warned(shell, &import("after"), "Things was dropped in QLDB: deleted 1 document,");
     assert_eq!(keys(), ["steps/Things/car"]);

@@ -1,5 +1,6 @@
 //! A session with an immudb server: unary gRPC calls over HTTP/2. They block, and their answers are not checked.
 
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use bytes::Bytes;
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use prost::Message;
 use quorate_client::files::read_text;
-use reqwest::{Certificate, Client, Identity, Url};
+use reqwest::{Certificate, Client, ClientBuilder, Identity, Url};
 use tokio::runtime::Handle;
 use zeroize::Zeroizing;
 
@@ -32,8 +33,26 @@ pub struct Server {
     pub password: Zeroizing<String>,
     /// A PEM file with the CA certificates to trust instead of the system's.
     pub ca_certificate: Option<PathBuf>,
-    /// A PEM file with a client certificate and its key.
-    pub client_certificate: Option<PathBuf>,
+    /// The PEM files that together hold a client certificate and its key.
+    pub client_identity: Vec<PathBuf>,
+    /// The name that the server's certificate must have, instead of the host in `address`.
+    pub server_name: Option<String>,
+}
+
+/// The addresses of a URL's host if that is this machine. No resolver is asked, because it may ask the network even for `localhost`.
+#[must_use]
+pub fn loopback_addresses(url: &Url) -> Option<Vec<SocketAddr>> {
+    let addresses: Vec<IpAddr> = match url.host_str()? {
+        "localhost" => vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()],
+        host => vec![
+            host.trim_matches(['[', ']'])
+                .parse()
+                .ok()
+                .filter(|ip: &IpAddr| ip.to_canonical().is_loopback())?,
+        ],
+    };
+    let port = url.port_or_known_default()?;
+    Some(addresses.into_iter().map(|address| SocketAddr::new(address, port)).collect())
 }
 
 /// Why a call has no result.
@@ -56,8 +75,9 @@ impl Failure {
                 kind: ErrorKind::Unavailable,
                 message: format!("cannot {action}: no answer from immudb: {cause}"),
                 hint: Some(
-                    "check that it runs and that this is its gRPC port, usually 3322; with TLS give https://HOST:PORT and \
-                     --source-cacert"
+                    "check that it runs and that this is its gRPC port, usually 3322. Another machine must prove its name with TLS: \
+                     give its CA with --source-cacert. If it has no TLS, use a tunnel to localhost, or write http://HOST:PORT, \
+                     which sends the password unencrypted"
                         .to_owned(),
                 ),
             },
@@ -76,7 +96,8 @@ pub(super) struct Connection {
 impl Connection {
     pub(super) fn open(server: &Server) -> Result<Self, Error> {
         let Server { address, database, username, password, .. } = server;
-        let connection = Self { client: client(server)?, address: address.clone(), session: None };
+        let (builder, named) = route(server)?;
+        let connection = Self { client: client(builder, server)?, address: named, session: None };
         let request = OpenSessionRequest {
             username: username.clone().into(),
             password: Bytes::copy_from_slice(password.as_bytes()),
@@ -133,9 +154,34 @@ impl Connection {
     }
 }
 
-fn client(server: &Server) -> Result<Client, Error> {
+/// Returns the URL to call, whose host is what the certificate must name, and a builder that dials the server's address for it.
+fn route(server: &Server) -> Result<(ClientBuilder, Url), Error> {
+    let (mut url, mut dialled) = (server.address.clone(), loopback_addresses(&server.address));
+    if let Some(name) = &server.server_name {
+        // An IP address in the URL would be dialled as it is.
+        if url.set_host(Some(name)).is_err() || (url.domain().is_none() && url != server.address) {
+            return Err(Error::invalid_options(
+                "the server name is not a host name",
+                "correct IMMUCLIENT_SERVERNAME",
+            ));
+        }
+        if dialled.is_none() {
+            let resolved = server.address.socket_addrs(|| None);
+            dialled = Some(
+                resolved.map_err(|error| Failure::unreachable(&error).into_error("find the server", ""))?,
+            );
+        }
+    }
+    let builder = match url.domain().zip(dialled) {
+        Some((name, addresses)) => quorate_http::client().resolve_to_addrs(name, &addresses),
+        None => quorate_http::client(),
+    };
+    Ok((builder, url))
+}
+
+fn client(builder: ClientBuilder, server: &Server) -> Result<Client, Error> {
     if server.address.scheme() == "http"
-        && (server.ca_certificate.is_some() || server.client_certificate.is_some())
+        && (server.ca_certificate.is_some() || !server.client_identity.is_empty())
     {
         return Err(Error::invalid_options(
             "a certificate is given, and the address has no TLS",
@@ -145,7 +191,7 @@ fn client(server: &Server) -> Result<Client, Error> {
     let not_pem = |path: &Path, what: &str| {
         Error::invalid_options(format!("{} is not {what}", path.display()), "give a PEM file")
     };
-    let mut builder = quorate_http::client()
+    let mut builder = builder
         .http2_prior_knowledge()
         .no_proxy()
         .redirect(reqwest::redirect::Policy::none())
@@ -159,8 +205,12 @@ fn client(server: &Server) -> Result<Client, Error> {
         // Otherwise the system's are loaded, and a container may have none.
         builder = builder.tls_certs_only([]);
     }
-    if let Some(path) = &server.client_certificate {
-        let identity = Identity::from_pem(read_text(path)?.as_bytes());
+    if let Some(path) = server.client_identity.first() {
+        let mut pem = Zeroizing::new(String::new());
+        for path in &server.client_identity {
+            pem.extend([read_text(path)?.as_str(), "\n"]);
+        }
+        let identity = Identity::from_pem(pem.as_bytes());
         builder = builder.identity(identity.map_err(|_| not_pem(path, "a certificate with its key"))?);
     }
     builder.build().map_err(|error| Failure::unreachable(&error).into_error("set up TLS", ""))

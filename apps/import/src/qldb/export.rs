@@ -18,7 +18,6 @@ use super::block::field;
 use super::flaw::Flaw;
 use super::guard;
 use crate::error::Error;
-use crate::event::{Event, Observer};
 
 /// Files that are fetched at once: most are small, and a store takes long to begin an answer.
 const AT_ONCE: usize = 8;
@@ -32,6 +31,8 @@ pub(super) const COPY_AGAIN: &str =
 pub(super) struct Export {
     storage: Arc<dyn Storage>,
     pub(super) files: Vec<DataFile>,
+    /// Why files may be missing at its end.
+    pub(super) doubt: Option<String>,
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -62,7 +63,7 @@ pub(super) struct Part<'a> {
 }
 
 impl Export {
-    pub(super) fn open(location: &Location, observer: Observer<'_>) -> Result<Self, Error> {
+    pub(super) fn open(location: &Location) -> Result<Self, Error> {
         let storage =
             location.open().map_err(|error| Error::invalid_options(error, "set these variables"))?;
         let names = list(&*storage)?;
@@ -77,16 +78,16 @@ impl Export {
                 "give the directory or prefix that the journal was exported to",
             ));
         }
-        let export = Self { storage, files };
+        let mut export = Self { storage, files, doubt: None };
         if let Some(file) = export.files.iter().find(|file| file.bytes > MAX_FILE_BYTES) {
             return Err(export.flawed(&file.name, Flaw::OverLimit(MAX_FILE_BYTES, "bytes in a file")));
         }
-        export.check_manifests(&names, observer)?;
+        export.doubt = export.check_manifests(&names)?;
         Ok(export)
     }
 
-    /// Refuses an export that lacks a listed file, and warns about one that may lack files that nothing lists.
-    fn check_manifests(&self, names: &BTreeMap<String, usize>, observer: Observer<'_>) -> Result<(), Error> {
+    /// Refuses an export that lacks a listed file, and returns the doubt about one that may lack files that nothing lists.
+    fn check_manifests(&self, names: &BTreeMap<String, usize>) -> Result<Option<String>, Error> {
         let present: BTreeSet<&str> = names.keys().map(|name| last_name(name)).collect();
         let (mut completed, mut listed) = (BTreeSet::new(), BTreeSet::new());
         for (manifest, bytes) in names.iter().filter(|(name, _)| name.ends_with(".completed.manifest")) {
@@ -111,13 +112,12 @@ impl Export {
         let unfinished: Vec<&str> = started.filter(|id| !completed.contains(id)).collect();
         let unlisted = self.files.iter().rfind(|file| !listed.contains(last_name(&file.name)));
         let problem = match (unfinished.as_slice(), unlisted) {
-            ([], None) => return Ok(()),
+            ([], None) => return Ok(None),
             ([], Some(file)) => format!("no completed manifest lists {}", file.name),
             (ids, _) => format!("the export {} was started, but has no completed manifest", ids.join(", ")),
         };
         let last = self.files.iter().map(|file| file.last).max().unwrap_or_default();
-        observer(Event::Warning(&format!("{problem}, so the journal may continue after block {last}")));
-        Ok(())
+        Ok(Some(format!("{problem}, so the journal may continue after block {last}")))
     }
 
     /// Assigns each block to one file, in order. Exports may overlap, and Ion is preferred because it can be verified.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::display;
 
-use super::header::{self, Resemblance};
+use super::header;
 use super::input::{Input, Row, RowSink};
 use super::records::{Cell, Dialect, Record, Records};
 use crate::error::Error;
@@ -105,7 +105,7 @@ impl Layout {
         has_stray
     }
 
-    /// Reports doubts about which line is the header. A wrong guess loses a row, or shifts every row number.
+    /// Refuses a file if it is doubtful which line is the header. A wrong guess loses a row, or shifts every row number.
     pub(super) fn check_header(&self, input: &Input, observer: Observer<'_>) -> Result<(), Error> {
         let mut records = Records::new(input, self.delimiter, &self.dialect)?;
         let mut next = || {
@@ -115,11 +115,12 @@ impl Layout {
         };
         let (line, first) = (self.header, next());
         if !self.dialect.columns.is_empty() {
-            if header::looks_like_names(&first, &next()) {
+            if !self.dialect.has_no_header && header::looks_like_names(&first, &next()) {
                 let cells = display::shorten(&first.join(", "), 200);
-                observer(Event::Warning(&format!(
-                    "the first row looks like a header ({cells}), and is imported as data; --skip-lines leaves it out"
-                )));
+                return Err(Error::rejected(
+                    format!("the first row of {} looks like a header ({cells})", input.name),
+                    "give --skip-lines to leave it out, or --no-header if it is data",
+                ));
             }
             return Ok(());
         }
@@ -131,17 +132,15 @@ impl Layout {
         let names = display::shorten(&self.names.join(", "), 200);
         let doubt = format!("the header looks like a row of data ({names})");
         let next = "give --columns if the file has no header, or --header if this is one";
-        match header::resemblance(&self.names, &first) {
-            _ if self.dialect.has_header => {}
-            Resemblance::Strong => return Err(input.refuse(line, &doubt, next)),
-            Resemblance::Some => observer(Event::Warning(&format!("line {line}: {doubt}: {next}"))),
+        match header::looks_like_data(&self.names, &first) {
+            _ if self.dialect.has_header => Ok(()),
+            true => Err(input.refuse(line, &doubt, next)),
             // With row numbers, no name confirms the header.
-            Resemblance::None if self.key.is_empty() && !header::looks_like_names(&self.names, &first) => {
-                observer(Event::Warning(&format!("line {line} is taken as the header ({names}): {next}")));
+            false if self.key.is_empty() && !header::looks_like_names(&self.names, &first) => {
+                Err(input.refuse(line, &format!("nothing shows that this is the header ({names})"), next))
             }
-            Resemblance::None => {}
+            false => Ok(()),
         }
-        Ok(())
     }
 
     fn checked(self, input: &Input) -> Result<Self, Error> {
@@ -182,8 +181,8 @@ impl Layout {
         Ok(None)
     }
 
-    /// Gives each row, and returns a warning if the file seems to have escapes that the dialect does not name.
-    pub(super) fn read(&self, input: &Input, sink: RowSink<'_>) -> Result<Option<String>, Error> {
+    /// Gives each row, and then fails if the file seems to have escapes that the dialect does not name.
+    pub(super) fn read(&self, input: &Input, sink: RowSink<'_>) -> Result<(), Error> {
         let fields = self.fields();
         let mut records = Records::new(input, self.delimiter, &self.dialect)?;
         while let Some(record) = self.next_row(&mut records)? {
@@ -206,7 +205,13 @@ impl Layout {
             let key = self.key.iter().map(|column| part(column).trim().to_owned()).collect();
             sink(Row { line, key, value: serde_json::to_vec(&object).map_err(Error::other)? })?;
         }
-        Ok(records.evidence.warning().filter(|_| self.dialect.escapes.is_none()))
+        let Some((line, escape)) = records.evidence.escape().filter(|_| self.dialect.escapes.is_none())
+        else {
+            return Ok(());
+        };
+        let next = "give --escapes postgres for the text format of COPY, --escapes mysql for INTO OUTFILE, or --escapes none if \
+                    backslashes are ordinary characters";
+        Err(input.refuse(*line, &format!("{escape} may be an escape"), next))
     }
 
     fn content<'a>(&self, cell: &'a Cell) -> Option<&'a str> {

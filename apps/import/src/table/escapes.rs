@@ -83,11 +83,8 @@ impl Evidence {
         }
     }
 
-    pub(super) fn warning(&self) -> Option<String> {
-        let (line, escape) = self.first.as_ref().filter(|_| !self.is_refuted)?;
-        Some(format!(
-            "line {line} has {escape}, which is not decoded as an escape: give --escapes postgres for the text format of \
-             COPY, --escapes mysql for INTO OUTFILE, or --escapes none if backslashes are ordinary characters"
-        ))
+    /// The first sequence that looks like an escape, with its line, unless something else in the file shows that it is none.
+    pub(super) fn escape(&self) -> Option<&(usize, String)> {
+        self.first.as_ref().filter(|_| !self.is_refuted)
     }
 }

@@ -57,7 +57,7 @@ pub fn target() -> (Vec<Vec<u8>>, impl Fn(&[u8]) -> bool + Send + Sync) {
         let read = match dialect {
             Some(dialect) => Layout::find(&input, dialect, &key).and_then(|layout| {
                 layout.check_header(&input, &|_| ())?;
-                layout.read(&input, &mut keep).map(drop)
+                layout.read(&input, &mut keep)
             }),
             None => {
                 let wrapper = Wrapper((how > dialects.len()).then(|| "a.b".to_owned()));

@@ -1,15 +1,5 @@
 //! Tells a header from a row of data by the types of their cells. Pure.
 
-/// How much a supposed header resembles the row below it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Resemblance {
-    None,
-    /// Some names look like values. Reports have years or dates as columns.
-    Some,
-    /// Every column has the same type in both, and not only text.
-    Strong,
-}
-
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Shape {
     Empty,
@@ -41,25 +31,10 @@ fn is_value(cell: &str) -> bool {
     !matches!(shape(cell), Shape::Empty | Shape::Text)
 }
 
-pub(super) fn resemblance(names: &[String], row: &[String]) -> Resemblance {
-    let pairs = || names.iter().zip(row);
-    // Years, and the 0, 1, 2 of a data frame without names.
-    let is_usual = |(name, number): (&String, usize)| {
-        name.parse().is_ok_and(|n: usize| n == number || (1900..2100).contains(&n))
-    };
-    let values = || names.iter().filter(|name| is_value(name));
-    let is_counted = values().count() > 1 && values().zip(0..).all(is_usual);
-    let is_alike = pairs()
-        .all(|(name, cell)| [shape(name), shape(cell)].contains(&Shape::Empty) || shape(name) == shape(cell));
-    let has_years = values().all(|name| is_usual((name, usize::MAX)));
-    if is_alike && !is_counted && !has_years && pairs().any(|(name, cell)| is_value(name) && is_value(cell)) {
-        Resemblance::Strong
-    } else if values().next().is_some() || pairs().any(|(name, cell)| !name.is_empty() && name == cell.trim())
-    {
-        Resemblance::Some
-    } else {
-        Resemblance::None
-    }
+/// Whether a supposed header has a number or a date, or repeats a cell of the row below it.
+pub(super) fn looks_like_data(names: &[String], row: &[String]) -> bool {
+    names.iter().any(|name| is_value(name))
+        || names.iter().zip(row).any(|(name, cell)| !name.is_empty() && name == cell.trim())
 }
 
 /// Whether a supposed row has only text, although the row below it has numbers or dates.

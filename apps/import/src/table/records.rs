@@ -38,11 +38,13 @@ pub struct Dialect {
     pub columns: Vec<String>,
     /// Whether the file is known to have a header, even if that looks like a row.
     pub has_header: bool,
+    /// Whether the first row of a file with `columns` is known to be data, even if it looks like a header.
+    pub has_no_header: bool,
     /// The number of lines to skip at the beginning.
     pub skip_lines: usize,
     /// How a quote is escaped.
     pub quotes: Quotes,
-    /// What a backslash means. By default it is an ordinary character, with a warning if it looks like an escape.
+    /// What a backslash means. By default it is an ordinary character, and a file is refused if it looks like an escape.
     pub escapes: Option<Escapes>,
     /// An unquoted cell with this text is null.
     pub null: Option<String>,

@@ -124,12 +124,16 @@ fn keys_and_values_lose_nothing() {
             r#"x%2Fy/z={"a":"x/y","b":"z"} x/y%2Fz={"a":"x","b":"y/z"}"#,
         ),
         (
-            Case { key: &[], ..csv_with(Dialect { skip_lines: 1, ..Dialect::default() }) },
+            Case { key: &[], ..csv_with(Dialect { skip_lines: 1, ..with_header() }) },
             "Title\n,a,b\n0,\"x\ny\", z\n",
             r#"000000000001={"a":"x\ny","b":" z","column 1":"0"}"#,
         ),
-        (Case { key: &[], ..csv() }, "a\nx;y\n", r#"000000000001={"a":"x;y"}"#),
-        (Case { key: &[], ..csv() }, ",a\n0,x\n", r#"000000000001={"a":"x","column 1":"0"}"#),
+        (Case { key: &[], ..csv_with(with_header()) }, "a\nx;y\n", r#"000000000001={"a":"x;y"}"#),
+        (
+            Case { key: &[], ..csv_with(with_header()) },
+            ",a\n0,x\n",
+            r#"000000000001={"a":"x","column 1":"0"}"#,
+        ),
         (
             jsonl(),
             "{\"id\":1,\"n\":0.10000000000000000001}\r\n\n",
@@ -190,6 +194,10 @@ fn a_fault_is_named_with_its_line() {
         let said = read(&case, text);
         assert!(said.contains(expected), "{expected}: {said}");
     }
+}
+
+fn with_header() -> Dialect {
+    Dialect { has_header: true, ..Dialect::default() }
 }
 
 fn escaped(escapes: Escapes) -> Case {
@@ -260,15 +268,26 @@ fn ordinary_files_are_read_without_a_warning() {
 }
 
 #[test]
-fn a_doubtful_reading_is_never_silent() {
+fn a_doubtful_reading_is_refused() {
     let quoted = Dialect { quotes: Quotes::Backslash, ..columns("id,a") };
+    for (case, text, words) in [
+        (csv_with(columns("id,a")), "1\tCORP\\\\ann\n", "--escapes postgres"),
+        (csv_with(columns("id,a")), "1\t\\N\n", "\\N may be an escape"),
+        (csv_with(quoted), "1,\"\\\"\"\n2,\"a\\0b\"\n", "line 2"),
+        (csv_with(columns("id,a")), "ID,Name\n1,x\n", "looks like a header"),
+        (Case { key: &[], ..csv() }, "ann,login\nbob,logout\n", "nothing shows that this is the header"),
+        (csv(), "id,2019,2020\nx,1,2\n", "the header looks like a row"),
+    ] {
+        let result = read(&case, text.as_bytes());
+        assert!(result.contains(words) && !result.contains("={"), "{text}: {result}");
+    }
+    let confirmed = csv_with(Dialect { has_no_header: true, ..columns("id,a") });
+    assert_eq!(read(&confirmed, b"ID,Name\n1,x\n").matches("={").count(), 2);
+}
+
+#[test]
+fn an_unexpected_reading_is_never_silent() {
     for (case, text, rows, warning) in [
-        (csv_with(columns("id,a")), "1\tCORP\\\\ann\n", 1, "--escapes postgres"),
-        (csv_with(columns("id,a")), "1\t\\N\n", 1, "line 1 has \\N"),
-        (csv_with(quoted), "1,\"\\\"\"\n2,\"a\\0b\"\n", 2, "line 2 has \\0"),
-        (csv_with(columns("id,a")), "ID,Name\n1,x\n", 2, "the first row looks like a header"),
-        (Case { key: &[], ..csv() }, "ann,login\nbob,logout\n", 1, "line 1 is taken as the header"),
-        (csv(), "id,2019,2020\nx,1,2\n", 1, "the header looks like a row"),
         (csv(), "id\n9\n10\n", 2, "give --pad 12"),
         (jsonl(), "{\"id\":1}\n{\"id\":2}\n{\"id\":1}\n", 2, "skipping 1 row identical to an earlier row"),
         (Case { key: &[], ..jsonl() }, r#"{"Records":[{"a":1},{"a":2}]}"#, 1, "--rows Records"),

@@ -24,6 +24,10 @@ pub(super) struct Args {
     /// Also import blocks that were exported as JSON, whose documents cannot be checked against QLDB's hashes
     #[arg(long)]
     allow_unverified: bool,
+
+    /// Exit with code 0 although the export may be incomplete
+    #[arg(long)]
+    pub(super) allow_partial: bool,
 }
 
 /// Unlike a backup, an export may be at the top of its bucket.

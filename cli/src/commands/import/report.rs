@@ -138,8 +138,18 @@ mod tests {
             Survey { kind: "csv", units: "rows", first: 1, last: 3, digests, checked, unverified: 0 };
         let counts = Counts { values: 3, ..Counts::default() };
         let preview = vec![Preview { key: "a/1".into(), value: Some("{}".into()) }];
-        let report =
-            Report { survey, name: None, counts, written: 1, transactions: 0, checkpoint: None, preview };
+        let (omissions, unerased) = (Vec::new(), Vec::new());
+        let report = Report {
+            survey,
+            name: None,
+            counts,
+            written: 1,
+            transactions: 0,
+            checkpoint: None,
+            preview,
+            omissions,
+            unerased,
+        };
         let document = Document::new("default", true, &report, Duration::from_secs(1));
         let expected = concat!(
             r#"{"schema": 1,"kind": "import","ledger": "default","source": "csv","name": null,"dry_run": true,"#,

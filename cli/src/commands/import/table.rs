@@ -95,6 +95,10 @@ struct Dialect {
     #[arg(long, conflicts_with = "columns")]
     header: bool,
 
+    /// Confirm that the first row is data, even if it looks like a header
+    #[arg(long, requires = "columns")]
+    no_header: bool,
+
     /// Number of lines to skip at the start of the file
     #[arg(long, value_name = "N", default_value = "0")]
     skip_lines: usize,
@@ -140,7 +144,7 @@ enum Escapes {
 
 impl CsvArgs {
     pub(super) fn dialect(&self) -> table::Dialect {
-        let Dialect { delimiter, columns, header, skip_lines, quotes, escapes, null, trim } =
+        let Dialect { delimiter, columns, header, no_header, skip_lines, quotes, escapes, null, trim } =
             self.dialect.clone();
         let quotes = match quotes {
             Quotes::Doubled => table::Quotes::Doubled,
@@ -152,7 +156,17 @@ impl CsvArgs {
             Escapes::Mysql => table::Escapes::Mysql,
             Escapes::None => table::Escapes::None,
         });
-        table::Dialect { delimiter, columns, has_header: header, skip_lines, quotes, escapes, null, trim }
+        table::Dialect {
+            delimiter,
+            columns,
+            has_header: header,
+            has_no_header: no_header,
+            skip_lines,
+            quotes,
+            escapes,
+            null,
+            trim,
+        }
     }
 }
 
