@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate_client::{Client, Transaction};
 use quorate_core::note::SignedNote;
-use quorate_tests::clock::now;
+use quorate_tests::clock::{now, wait_until};
 use quorate_tests::cluster::{Cluster, free_ports};
 use quorate_tests::shell::{Ran, Shell};
 use quorate_tests::{http, process};
@@ -224,6 +224,31 @@ fn an_audit_of_a_hardened_history_continues_after_a_restore_or_names_what_was_lo
     let again = format!("quorate audit --once --all-ledgers --dir $OLD/ahead -o json --accept-loss {old}");
     assert_eq!(signatures(&run(&after, 0, &again)), [4, 4]);
     a_retired_origin_is_not_cosigned(&cluster, &after);
+    unchecked_signatures_are_no_success_and_private_ledgers_stay_hidden(&cluster);
+}
+
+fn unchecked_signatures_are_no_success_and_private_ledgers_stay_hidden(cluster: &Cluster) {
+    let operator = Shell::of(cluster).operator();
+    let without_system =
+        operator.clone().with("QUORATE_POLICY", cluster.path().join("client/default.policy"));
+    let partial = run(&without_system, 1, "quorate audit --once --dir ~/partial");
+    assert!(partial.stderr.contains("_system.policy") && !partial.stdout.contains("all checkpoints match"));
+    run(&without_system, 0, "quorate audit --once --dir ~/partial --no-signature-check");
+
+    for (shell, directory, ready) in [(&operator, "hidden", 1), (&without_system, "partial", 0)] {
+        let [port] = free_ports();
+        let listen = SocketAddr::from(([127, 0, 0, 1], port));
+        let mut command = shell.command(["audit", "--listen", &listen.to_string(), "--dir", directory]);
+        let mut auditor = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        let private = |name| http::metrics(listen, &[name, "ledger=\"_private-"]);
+        wait_until("the replicas were compared", || private("quorate_audit_comparisons_total") > Some(1));
+        wait_until("the readiness is known", || private("quorate_audit_ready") == Some(ready));
+        let text = |path| String::from_utf8(http::get(listen, path).unwrap().body).unwrap();
+        let (shown, checkpoint) = (text("/metrics") + &text("/readyz"), text("/default/checkpoint"));
+        assert_eq!(process::signal(&mut auditor, "TERM", LIMIT).code(), Some(0));
+        assert!(!shown.contains("default") && !shown.contains("size{"), "{shown}");
+        assert!(checkpoint.contains("is not public"), "{checkpoint}");
+    }
 }
 
 /// The directory `ahead` of this cluster has moved on to the restored one, and no longer knows what it signed before.

@@ -41,7 +41,7 @@ impl Services {
             ("gateway", format!("--sigstore-key ../sigstore/log.key --listen {gateway}")),
             ("append", format!("--stream {name} --file app.log --follow")),
             ("mirror", "sqlite:mirror.db".to_owned()),
-            ("audit", format!("--dir audit --listen {auditor}")),
+            ("audit", format!("--dir audit --listen {auditor} --show-private-ledgers")),
             ("watch", "--from 0".to_owned()),
         ] {
             let log = File::create(services.directory.join(format!("{command}.out"))).unwrap();

@@ -1,4 +1,6 @@
 //! The HTTP port of an audit: metrics, readiness, and with a key the checkpoints that it cosigned.
+//!
+//! Anyone who reaches the port can read it, so a private ledger appears under an opaque label, without its sizes and checkpoints.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -9,58 +11,90 @@ use quorate_core::tree::tile::TileKind;
 use quorate_net::http::{self, Deadlines, HttpSource, ProbeAnswer, SourceError};
 use quorate_net::tls::{self, Limits, ListenError, Security};
 
-use crate::Progress;
+use crate::{Listed, Overview, Progress};
 
 /// Half of them are served at a time.
 const CONNECTIONS: usize = 128;
 
-struct Audits(Vec<(LedgerName, Arc<Progress>)>);
+struct Audits {
+    overview: Arc<Overview>,
+    shows_private: bool,
+}
 
-/// Listens on `address`. The returned future serves until it is dropped.
+/// Listens on `address`. The returned future serves until it is dropped. `shows_private` treats every ledger as public.
 ///
 /// # Errors
 /// [`ListenError`] if the address cannot be bound.
 pub async fn serve(
     address: SocketAddr,
-    audits: Vec<(LedgerName, Arc<Progress>)>,
+    overview: Arc<Overview>,
+    shows_private: bool,
 ) -> Result<impl Future<Output = ()>, ListenError> {
     let limits = Limits { connections: CONNECTIONS, ..Limits::default() };
     let incoming = tls::listen("http", &address.to_string(), Security::Plaintext, limits).await?.incoming();
-    Ok(http::serve(incoming, Arc::new(Audits(audits)), Deadlines::default(), std::future::pending()))
+    Ok(http::serve(
+        incoming,
+        Arc::new(Audits { overview, shows_private }),
+        Deadlines::default(),
+        std::future::pending(),
+    ))
+}
+
+impl Audits {
+    fn is_shown(&self, audit: &Listed) -> bool {
+        self.shows_private || audit.is_public || audit.name.is_system()
+    }
+
+    fn label<'a>(&self, audit: &'a Listed) -> &'a str {
+        if self.is_shown(audit) { audit.name.as_str() } else { &audit.label }
+    }
 }
 
 impl HttpSource for Audits {
     fn ready(&self) -> ProbeAnswer {
-        let unready =
-            self.0.iter().filter_map(|(name, progress)| Some(format!("{name}: {}", progress.unready()?)));
-        let reasons: Vec<String> = unready.collect();
+        let reason = |audit: &Listed| {
+            let reason = audit.progress.unready()?;
+            // Reasons give sizes, and errors may name the ledger.
+            let reason =
+                if self.is_shown(audit) { &reason } else { "behind, or the auditor's log has a warning" };
+            Some(format!("{}: {reason}", self.label(audit)))
+        };
+        let mut reasons: Vec<String> = self.overview.audits().iter().filter_map(reason).collect();
+        reasons.extend(self.overview.may_lack_ledgers().then(|| "new ledgers cannot be found".to_owned()));
         if reasons.is_empty() { ProbeAnswer::Good } else { ProbeAnswer::Bad(reasons.join("; ")) }
     }
 
     fn metrics(&self) -> String {
-        let mut text = String::new();
-        for (metric, help, kind, value) in METRICS {
-            text.push_str(&format!("# HELP {metric} {help}\n# TYPE {metric} {kind}\n"));
-            for (name, progress) in &self.0 {
-                text.push_str(&format!("{metric}{{ledger=\"{name}\"}} {}\n", value(progress)));
+        let (audits, mut text) = (self.overview.audits(), String::new());
+        for (metrics, is_of_all) in [(&SIZES[..], false), (&STATES[..], true)] {
+            for (metric, help, kind, value) in metrics {
+                text.push_str(&format!("# HELP {metric} {help}\n# TYPE {metric} {kind}\n"));
+                for audit in audits.iter().filter(|audit| is_of_all || self.is_shown(audit)) {
+                    let (label, value) = (self.label(audit), value(&audit.progress));
+                    text.push_str(&format!("{metric}{{ledger=\"{label}\"}} {value}\n"));
+                }
             }
         }
         let [metric, kind, help] = REPLICAS;
         text.push_str(&format!("# HELP {metric} {help}\n# TYPE {metric} {kind}\n"));
-        for (name, progress) in &self.0 {
-            let counts = progress.snapshot().standings;
+        for audit in &audits {
+            let (label, counts) = (self.label(audit), audit.progress.snapshot().standings);
             for (standing, count) in ["agrees", "behind", "silent", "different"].iter().zip(counts) {
-                text.push_str(&format!("{metric}{{ledger=\"{name}\",standing=\"{standing}\"}} {count}\n"));
+                text.push_str(&format!("{metric}{{ledger=\"{label}\",standing=\"{standing}\"}} {count}\n"));
             }
         }
         text
     }
 
     async fn checkpoint(&self, ledger: &LedgerName) -> Result<Bytes, SourceError> {
-        let audit = self.0.iter().find(|(name, _)| name == ledger);
-        let (_, progress) =
-            audit.ok_or_else(|| SourceError::NotFound(format!("{ledger} is not audited here")))?;
-        let note = progress.snapshot().note;
+        let audits = self.overview.audits();
+        // One response for both, so that it confirms no guess of a name.
+        let audit =
+            audits.iter().find(|audit| audit.name == *ledger && (self.shows_private || audit.is_public));
+        let audit = audit.ok_or_else(|| {
+            SourceError::NotFound(format!("{ledger} is not audited here, or is not public"))
+        })?;
+        let note = audit.progress.snapshot().note;
         note.map(Bytes::from)
             .ok_or_else(|| SourceError::Unavailable("no checkpoint was cosigned yet".to_owned()))
     }
@@ -72,23 +106,30 @@ impl HttpSource for Audits {
 
 /// Name, Prometheus type and meaning of each metric of an auditor.
 pub fn metric_list() -> impl Iterator<Item = [&'static str; 3]> {
-    METRICS.into_iter().map(|(name, help, kind, _)| [name, kind, help]).chain([REPLICAS])
+    SIZES.into_iter().chain(STATES).map(|(name, help, kind, _)| [name, kind, help]).chain([REPLICAS])
 }
 
 const REPLICAS: [&str; 3] = ["quorate_audit_replicas", "gauge", "Replicas by what the last comparison found"];
 
 type Metric = (&'static str, &'static str, &'static str, fn(&Progress) -> u64);
 
-/// Name, help, type, and where the value comes from.
-const METRICS: [Metric; 6] = [
-    ("quorate_audit_size", "Leaves recomputed", "gauge", |audit| audit.snapshot().size),
-    ("quorate_audit_certified_size", "Largest certified size seen", "gauge", |audit| {
+/// The metrics that only public ledgers have: name, help, type, and where the value comes from.
+const SIZES: [Metric; 4] = [
+    ("quorate_audit_size", "Leaves recomputed, of a public ledger", "gauge", |audit| audit.snapshot().size),
+    ("quorate_audit_certified_size", "Largest certified size seen, of a public ledger", "gauge", |audit| {
         audit.snapshot().certified
     }),
-    ("quorate_audit_keys", "Keys ever written", "gauge", |audit| audit.snapshot().keys),
-    ("quorate_audit_operations_total", "Operations recomputed since the start", "counter", |audit| {
-        audit.snapshot().operations
-    }),
+    ("quorate_audit_keys", "Keys ever written, in a public ledger", "gauge", |audit| audit.snapshot().keys),
+    (
+        "quorate_audit_operations_total",
+        "Operations recomputed since the start, of a public ledger",
+        "counter",
+        |audit| audit.snapshot().operations,
+    ),
+];
+
+/// The metrics of every ledger.
+const STATES: [Metric; 2] = [
     ("quorate_audit_comparisons_total", "Comparisons of all replicas since the start", "counter", |audit| {
         audit.snapshot().comparisons
     }),

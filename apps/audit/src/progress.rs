@@ -3,7 +3,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use quorate_client::{Comparison, Standing};
+use quorate_client::{Comparison, LogIndex, Standing};
 use tokio::time::Instant;
 
 use crate::auditor::Auditor;
@@ -19,6 +19,9 @@ pub struct Progress(Mutex<State>);
 struct State {
     snapshot: Snapshot,
     heard: Option<Instant>,
+    allows_dropped: bool,
+    /// Why the signatures cannot be checked.
+    hindrance: Option<String>,
 }
 
 /// The progress at one moment.
@@ -42,8 +45,18 @@ pub struct Snapshot {
     pub note: Option<String>,
     /// The final size, if the ledger was dropped. The audit gets no further then.
     pub dropped_at: Option<u64>,
+    /// The lowest log index at which a check of values or signatures has ended.
+    pub check_ended_at: Option<u64>,
     /// What keeps the audit from going on.
     pub problem: Option<String>,
+}
+
+impl Snapshot {
+    /// The log index up to which the ledger has passed all checks, once they have ended.
+    #[must_use]
+    pub fn audited(&self) -> u64 {
+        self.check_ended_at.map_or(self.size, |index| index.min(self.size))
+    }
 }
 
 impl Progress {
@@ -62,8 +75,12 @@ impl Progress {
     pub fn unready(&self) -> Option<String> {
         let state = self.lock();
         let shown = &state.snapshot;
-        if shown.dropped_at.is_some() {
-            return None;
+        if let Some(hindrance) = &state.hindrance {
+            return Some(format!("the signatures cannot be checked: {hindrance}"));
+        }
+        if let Some(size) = shown.dropped_at {
+            return (shown.audited() < size && !state.allows_dropped)
+                .then(|| format!("dropped at size {size}, but audited only up to size {}", shown.audited()));
         }
         if let Some(problem) = &shown.problem {
             return Some(problem.clone());
@@ -105,6 +122,19 @@ impl Progress {
 
     pub(crate) fn dropped(&self, size: u64) {
         self.lock().snapshot.dropped_at = Some(size);
+    }
+
+    pub(crate) fn allow_dropped(&self, is_allowed: bool) {
+        self.lock().allows_dropped = is_allowed;
+    }
+
+    pub(crate) fn check_ended(&self, next: LogIndex) {
+        let ended_at = &mut self.lock().snapshot.check_ended_at;
+        *ended_at = Some(ended_at.map_or(next.get(), |other| other.min(next.get())));
+    }
+
+    pub(crate) fn signatures_hindered(&self, hindrance: Option<String>) {
+        self.lock().hindrance = hindrance;
     }
 
     pub(crate) fn stuck(&self, problem: String) {

@@ -20,7 +20,8 @@ use futures::TryStreamExt as _;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use quorate_client::files::{FileError, create_directory};
-use quorate_client::{Client, Error, Ledger, LogIndex, Policy};
+use quorate_client::{Client, Error, Ledger, LogIndex, Policy, ReadOptions};
+use quorate_core::key::VerifierKey;
 use quorate_core::name::LedgerName;
 use quorate_sigstore::Log;
 use tokio::net::TcpListener;
@@ -28,9 +29,10 @@ use tokio::sync::mpsc;
 
 use crate::auditor::{Auditor, Bounds};
 use crate::bookmark::{Bookmark, Check};
-use crate::follow::{FollowError, Followed, Options, Submissions, follow};
+use crate::follow::{FollowError, Followed, Options, Submissions, follow, lacks_cosigners};
 use crate::log_witness::LogWitness;
-use crate::progress::{Progress, Snapshot};
+use crate::overview::{Overview, PublicLedgers, opaque_label};
+use crate::progress::Progress;
 use crate::signatures::SignatureCheck;
 use crate::sigstore::{self, GatewayError, SigstoreConfig};
 use crate::store::StoreError;
@@ -44,6 +46,8 @@ use crate::witness_server::{self, Witnesses};
 const SUBMISSIONS: usize = 64;
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const GATEWAY_INTERVAL: Duration = Duration::from_secs(10);
+/// The pause after `_system` could not be read.
+const SYSTEM_RETRY: Duration = Duration::from_secs(10);
 
 /// The configuration of a [`Service`].
 #[derive(Debug, Clone)]
@@ -52,6 +56,12 @@ pub struct ServiceConfig {
     pub directory: PathBuf,
     /// The ledgers to audit; see [`all_ledgers`].
     pub ledgers: Vec<LedgerName>,
+    /// Also audit every other ledger of the cluster, as soon as it exists. This has no effect with `once`.
+    pub new_ledgers: bool,
+    /// Check the signatures of authors and administrators.
+    pub signatures: bool,
+    /// Count an audit as complete although its ledger was dropped before it reached the end.
+    pub allow_dropped: bool,
     /// Stop when everything that is certified has been checked.
     pub once: bool,
     /// Also read and check every value.
@@ -80,10 +90,12 @@ pub struct WitnessConfig {
 pub enum Event<'a> {
     /// The state of a ledger was carried over from an earlier cluster.
     CarriedOver(&'a Succession),
-    /// The state of a ledger was opened, and its audit starts at `next`.
-    Opened { ledger: &'a LedgerName, next: LogIndex },
-    /// A ledger was dropped. Its entries from `recomputed` on are not audited, unless the client reads archives.
-    Dropped { ledger: &'a LedgerName, size: u64, recomputed: u64 },
+    /// The state of a ledger was opened, and its audit starts at `next`. Metrics show `label` while the ledger is private.
+    Opened { ledger: &'a LedgerName, next: LogIndex, label: &'a str },
+    /// A ledger was dropped. Its entries from `audited` on are not audited, unless the client reads archives.
+    Dropped { ledger: &'a LedgerName, size: u64, audited: u64 },
+    /// New ledgers cannot be found at the moment.
+    LedgersUnlisted(&'a Error),
     /// The audit of a ledger makes no progress, and keeps trying.
     Stalled { ledger: &'a LedgerName, problem: &'a str },
     /// A gateway will be asked for its checkpoint again later.
@@ -94,7 +106,7 @@ pub enum Event<'a> {
     SignaturesUnchecked { ledger: &'a LedgerName, error: &'a Error },
 }
 
-/// A ledger that passed its audit.
+/// A ledger in which the audit found nothing wrong.
 #[derive(Debug, Clone)]
 pub struct AuditedLedger {
     pub name: LedgerName,
@@ -104,6 +116,8 @@ pub struct AuditedLedger {
     pub signatures: Option<u64>,
     /// The final size, if the audit ended because the ledger was dropped. It may be larger than the recomputed one.
     pub dropped_at: Option<u64>,
+    /// The log index from which a dropped ledger lacks some or all checks.
+    pub unaudited_from: Option<u64>,
 }
 
 /// A [`Service`] could not start, or has stopped.
@@ -144,6 +158,8 @@ pub enum ServiceError {
 
 /// An auditor that has opened its files and its port, and is ready to [run](Service::run).
 pub struct Service {
+    client: Client,
+    overview: Arc<Overview>,
     config: ServiceConfig,
     signatures: SignatureCheck,
     audits: Vec<LedgerAudit>,
@@ -160,32 +176,20 @@ impl Service {
         config: ServiceConfig,
         report: impl Fn(Event<'_>),
     ) -> Result<Self, ServiceError> {
-        let (directory, bounds) = (&config.directory, config.bounds);
+        let (directory, overview) = (&config.directory, Arc::new(Overview::default()));
         create_directory(directory)?;
         for step in carry_over(client, directory, &config.ledgers, &[]).await? {
             report(Event::CarriedOver(&step));
         }
         let (mut audits, mut audited) = (Vec::new(), BTreeMap::new());
         for name in &config.ledgers {
-            let ledger = client.ledger(name.as_str());
-            let origin = origin_of(&ledger, name).await?;
-            let witness = witness_key::load(directory)?.map(Witness::new);
-            if witness.is_some() && is_retired(directory, &origin)? {
-                return Err(ServiceError::Retired(origin));
-            }
-            let path = state_file(directory, name);
-            let auditor =
-                tokio::task::spawn_blocking(move || Auditor::open(&path, &origin, bounds)).await??;
-            let submissions = config.witness.as_ref().map(|witness| {
+            let mut audit = LedgerAudit::open(client, &config, name, &overview, &report).await?;
+            audit.options.submissions = config.witness.as_ref().map(|witness| {
                 let (sender, queue) = mpsc::channel(SUBMISSIONS);
-                audited.insert(auditor.origin().to_owned(), sender);
+                audited.insert(audit.auditor.origin().to_owned(), sender);
                 Submissions { logs: witness.logs.clone(), queue }
             });
-            let options =
-                Options { once: config.once, compare_every: config.compare_every, witness, submissions };
-            report(Event::Opened { ledger: name, next: auditor.next() });
-            let progress = Arc::new(Progress::new());
-            audits.push(LedgerAudit { name: name.clone(), ledger, auditor, options, progress });
+            audits.push(audit);
         }
         let mut witness = None;
         if let Some(WitnessConfig { listen: address, logs }) = config.witness.clone() {
@@ -200,13 +204,14 @@ impl Service {
                 .map_err(|source| ServiceError::Listen { address, source })?;
             witness = Some((listener, Witnesses { others, audited, retired }));
         }
-        Ok(Self { signatures: SignatureCheck::new(client.clone(), config.once), config, audits, witness })
+        let signatures = SignatureCheck::new(client.clone(), config.once);
+        Ok(Self { client: client.clone(), overview, signatures, config, audits, witness })
     }
 
     /// The progress of each ledger, for metrics and readiness checks.
     #[must_use]
-    pub fn progress(&self) -> Vec<(LedgerName, Arc<Progress>)> {
-        self.audits.iter().map(|audit| (audit.name.clone(), Arc::clone(&audit.progress))).collect()
+    pub fn overview(&self) -> Arc<Overview> {
+        Arc::clone(&self.overview)
     }
 
     /// Audits until the future is dropped. With [`ServiceConfig::once`], it returns the ledgers sorted by name.
@@ -214,10 +219,25 @@ impl Service {
     /// # Errors
     /// The first failure in any ledger stops all audits. Their files are closed before this returns.
     pub async fn run(self, report: impl Fn(Event<'_>)) -> Result<Vec<AuditedLedger>, ServiceError> {
-        let Self { config, signatures, audits, witness } = self;
-        let closed = join_all(audits.iter().map(|audit| audit.auditor.closed()));
-        let audits: FuturesUnordered<_> =
-            audits.into_iter().map(|audit| audit.run(&config, &signatures, &report)).collect();
+        let Self { client, overview, config, signatures, audits, witness } = self;
+        let (mut closed, (opened, mut new_audits)) = (Vec::new(), mpsc::unbounded_channel());
+        let auditing = async {
+            let mut start = |audit: LedgerAudit| {
+                closed.push(audit.auditor.closed());
+                audit.run(&config, &signatures, &report)
+            };
+            let mut running: FuturesUnordered<_> = audits.into_iter().map(&mut start).collect();
+            let mut done: Vec<AuditedLedger> = Vec::new();
+            loop {
+                tokio::select! {
+                    Some(audit) = new_audits.recv() => running.push(start(audit)),
+                    ended = running.try_next() => match ended? {
+                        Some(ledger) => done.push(ledger),
+                        None => return Ok(done),
+                    },
+                }
+            }
+        };
         let witnessing = async {
             match witness {
                 Some((listener, witnesses)) => witness_server::serve(listener, witnesses).await,
@@ -226,13 +246,65 @@ impl Service {
         };
         let result = tokio::select! {
             () = witnessing => Err(ServiceError::WitnessStopped),
-            done = audits.try_collect::<Vec<_>>() => done,
+            error = watch_system(&client, &config, &overview, &opened, &report), if !config.once => Err(error),
+            done = auditing => done,
         };
         // A cancelled audit may still be recomputing on a blocking thread, which holds the lock on its file.
-        closed.await;
+        join_all(closed).await;
         let mut done = result?;
         done.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(done)
+    }
+}
+
+/// Keeps up with the ledgers of the cluster, and with which of them are public. Returns only what must stop the service.
+async fn watch_system(
+    client: &Client,
+    config: &ServiceConfig,
+    overview: &Overview,
+    opened: &mpsc::UnboundedSender<LedgerAudit>,
+    report: &impl Fn(Event<'_>),
+) -> ServiceError {
+    let (system, mut seen) = (client.ledger(LedgerName::SYSTEM), None);
+    loop {
+        let look = async {
+            let size = system.current_checkpoint(ReadOptions::new()).await?.checkpoint().size;
+            if seen == Some(size) {
+                return Ok(());
+            }
+            overview.set_public(PublicLedgers::read(client).await?);
+            let known: BTreeSet<_> = overview.audits().into_iter().map(|audit| audit.name).collect();
+            let all = if config.new_ledgers { all_ledgers(client).await? } else { Vec::new() };
+            for name in all.iter().filter(|name| !known.contains(*name)) {
+                let mut audit = LedgerAudit::open(client, config, name, overview, report).await?;
+                // The port of the witness answers for such a log from another record of what the key has signed.
+                if config.witness.as_ref().is_some_and(|it| it.logs.log(audit.auditor.origin()).is_some()) {
+                    audit.options.witness = None;
+                }
+                opened.send(audit).ok();
+            }
+            seen = Some(size);
+            Ok::<_, ServiceError>(())
+        };
+        let failure = match look.await {
+            Ok(()) => None,
+            Err(ServiceError::Client(error)) if !error.is_untrusted() || lacks_cosigners(&error) => {
+                Some(error)
+            }
+            Err(error) => return error,
+        };
+        if let Some(error) = &failure {
+            // An outage must not change the labels, because alerts would start again.
+            if !matches!(error, Error::Unavailable { .. }) {
+                overview.set_public(PublicLedgers::None);
+                seen = None;
+            }
+            if config.new_ledgers && !overview.may_lack_ledgers() {
+                report(Event::LedgersUnlisted(error));
+            }
+        }
+        overview.set_may_lack_ledgers(config.new_ledgers && failure.is_some());
+        tokio::time::sleep(if failure.is_some() { SYSTEM_RETRY } else { config.compare_every }).await;
     }
 }
 
@@ -245,6 +317,32 @@ struct LedgerAudit {
 }
 
 impl LedgerAudit {
+    async fn open(
+        client: &Client,
+        config: &ServiceConfig,
+        name: &LedgerName,
+        overview: &Overview,
+        report: &impl Fn(Event<'_>),
+    ) -> Result<Self, ServiceError> {
+        let (directory, bounds) = (&config.directory, config.bounds);
+        let ledger = client.ledger(name.as_str());
+        let log_key = log_key_of(&ledger, name).await?;
+        let (origin, label) = (log_key.name().to_owned(), opaque_label(&log_key));
+        let witness = witness_key::load(directory)?.map(Witness::new);
+        if witness.is_some() && is_retired(directory, &origin)? {
+            return Err(ServiceError::Retired(origin));
+        }
+        let path = state_file(directory, name);
+        let auditor = tokio::task::spawn_blocking(move || Auditor::open(&path, &origin, bounds)).await??;
+        report(Event::Opened { ledger: name, next: auditor.next(), label: &label });
+        let progress = Arc::new(Progress::new());
+        progress.allow_dropped(config.allow_dropped);
+        overview.add(name.clone(), label, Arc::clone(&progress));
+        let options =
+            Options { once: config.once, compare_every: config.compare_every, witness, submissions: None };
+        Ok(Self { name: name.clone(), ledger, auditor, options, progress })
+    }
+
     async fn run(
         self,
         config: &ServiceConfig,
@@ -261,12 +359,16 @@ impl LedgerAudit {
                 return Ok(());
             }
             let bookmark = bookmark(Check::Values);
-            check_values(&ledger, bookmark.read(), config.once, |next| save(&bookmark, next)).await
+            let checked = check_values(&ledger, bookmark.read(), config.once, |next| save(&bookmark, next));
+            checked.await.inspect(|()| progress.check_ended(bookmark.read()))
         };
         let signatures = async {
+            if !config.signatures {
+                return Ok(None);
+            }
             let bookmark = bookmark(Check::Signatures);
             let hindered = |error: &Error| report(Event::SignaturesUnchecked { ledger: &name, error });
-            check.run(&name, bookmark.read(), |next| save(&bookmark, next), hindered).await
+            check.run(&name, bookmark.read(), &progress, |next| save(&bookmark, next), hindered).await
         };
         let failed = |error| ServiceError::Ledger { name: name.clone(), source: Box::new(error) };
         let ledger_checks = async {
@@ -297,7 +399,9 @@ impl LedgerAudit {
             tokio::try_join!(async { entries.await.map_err(failed) }, gateways).map(drop)
         };
         let ((followed, (), signatures), ()) = tokio::try_join!(ledger_checks, sigstore_checks)?;
-        Ok(AuditedLedger { name, followed, signatures, dropped_at: progress.snapshot().dropped_at })
+        let end = progress.snapshot();
+        let unaudited_from = Some(end.audited()).filter(|audited| Some(*audited) < end.dropped_at);
+        Ok(AuditedLedger { name, followed, signatures, dropped_at: end.dropped_at, unaudited_from })
     }
 }
 
@@ -309,21 +413,21 @@ async fn reporting<T>(
     report: &impl Fn(Event<'_>),
 ) -> T {
     let mut audit = std::pin::pin!(audit);
-    let mut was_stalled = false;
+    let (mut was_stalled, mut told) = (false, None);
     loop {
         let ended = tokio::time::timeout(REPORT_INTERVAL, &mut audit).await;
-        let Snapshot { dropped_at, size: recomputed, problem, .. } = progress.snapshot();
-        if let Some(problem) = problem.as_deref().filter(|_| !was_stalled) {
+        let now = progress.snapshot();
+        if let Some(problem) = now.problem.as_deref().filter(|_| !was_stalled) {
             report(Event::Stalled { ledger, problem });
         }
-        was_stalled = problem.is_some();
-        if let Some(size) = dropped_at {
-            report(Event::Dropped { ledger, size, recomputed });
+        was_stalled = now.problem.is_some();
+        if let Some(size) = now.dropped_at
+            && told.replace(now.audited()) != Some(now.audited())
+        {
+            report(Event::Dropped { ledger, size, audited: now.audited() });
         }
-        match (ended, dropped_at) {
-            (Ok(ended), _) => return ended,
-            (Err(_), Some(_)) => return audit.await,
-            (Err(_), None) => {}
+        if let Ok(ended) = ended {
+            return ended;
         }
     }
 }
@@ -345,11 +449,11 @@ pub async fn all_ledgers(client: &Client) -> Result<Vec<LedgerName>, Error> {
     Ok(names)
 }
 
-/// The origin of a ledger, from the policy by which its checkpoints are verified.
-async fn origin_of(ledger: &Ledger, name: &LedgerName) -> Result<String, ServiceError> {
+/// The key of a ledger's log, whose name is the origin, from the policy by which its checkpoints are verified.
+async fn log_key_of(ledger: &Ledger, name: &LedgerName) -> Result<VerifierKey, ServiceError> {
     let policy = ledger.policy().await?;
-    let mut origins = policy.logs().iter().map(|log| log.key().name());
+    let mut keys = policy.logs().iter().map(|log| log.key());
     let ending = format!("/{name}");
-    let found = origins.find(|origin| origin.ends_with(&ending)).map(str::to_owned);
+    let found = keys.find(|key| key.name().ends_with(&ending)).cloned();
     found.ok_or_else(|| ServiceError::NotInPolicy(name.clone()))
 }

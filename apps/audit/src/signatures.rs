@@ -21,6 +21,7 @@ use crate::authored::AuthoredTransaction;
 use crate::authority::{AuthorityHistory, Page};
 use crate::finding::Finding;
 use crate::follow::{FollowError, PATIENCE, lacks_cosigners};
+use crate::progress::Progress;
 use crate::signing_keys::SigningKeys;
 
 /// How often the caller learns how far this is.
@@ -66,8 +67,8 @@ impl SignatureCheck {
     /// Checks a ledger from a log index on, as it grows, and gives the number of signatures that were verified. `reached` is
     /// called now and then with the index to go on from.
     ///
-    /// Not everybody who may audit a ledger can read `_system`. While that fails, `hindered` is told why, and nothing is passed
-    /// over; with `once` the answer is then `None`.
+    /// Not everybody who may audit a ledger can read `_system`. While that fails, `hindered` is told why, `progress` is not
+    /// ready, and nothing is passed over; with `once` the answer is then `None`.
     ///
     /// # Errors
     /// [`FollowError::Audit`] if a signature is wrong or missing; [`FollowError::Client`] if an answer is wrong.
@@ -75,15 +76,28 @@ impl SignatureCheck {
         &self,
         ledger: &LedgerName,
         from: LogIndex,
+        progress: &Progress,
         reached: impl Fn(LogIndex),
         hindered: impl Fn(&Error),
     ) -> Result<Option<u64>, FollowError> {
         let (mut position, mut told) = (Position { next: from, signatures: 0 }, None);
         loop {
-            let verified = match self.read(ledger, &mut position, &reached).await {
-                Ok(()) => Some(position.signatures),
-                Err(FollowError::Client(error)) if error.is_dropped() => return Ok(None),
+            let advanced = |next| {
+                progress.signatures_hindered(None);
+                reached(next);
+            };
+            let verified = match self.read(ledger, &mut position, &advanced).await {
+                Ok(()) => {
+                    progress.signatures_hindered(None);
+                    Some(position.signatures)
+                }
+                Err(FollowError::Client(error)) if error.is_dropped() => {
+                    advanced(position.next);
+                    progress.check_ended(position.next);
+                    return Ok(Some(position.signatures));
+                }
                 Err(FollowError::Client(error)) if !error.is_untrusted() || lacks_cosigners(&error) => {
+                    progress.signatures_hindered(Some(error.to_string()));
                     if told.replace(position.next) != Some(position.next) {
                         hindered(&error);
                     }

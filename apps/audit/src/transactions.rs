@@ -47,7 +47,10 @@ pub(crate) async fn check_transactions<F: Future<Output = Result<(), FollowError
             };
             match result {
                 Err(FollowError::Client(Error::Unavailable { .. })) if !once => break,
-                Err(FollowError::Client(error)) if error.is_dropped() => return Ok(()),
+                Err(FollowError::Client(error)) if error.is_dropped() => {
+                    reached(from);
+                    return Ok(());
+                }
                 result => result?,
             }
         }

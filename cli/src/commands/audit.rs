@@ -41,6 +41,9 @@ after a stop or a crash. On a mismatch, the auditor writes a file to the evidenc
 exits with code 10. After a restore, restart it with the new policy: it continues if the restored
 cluster has everything that it audited, and otherwise names the lost entries.
 
+While signatures cannot be checked, or part of a dropped ledger is not audited, the auditor is not
+ready, and --once exits with code 1.
+
   quorate audit --dir /var/lib/quorate-audit --all-ledgers --listen 127.0.0.1:7490
   quorate audit --dir audit --once              # recompute everything so far, then stop
   quorate audit --dir audit --once --values     # read all values, too
@@ -57,7 +60,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "DIR", required = true)]
     dir: Option<PathBuf>,
 
-    /// Audit every ledger in the cluster, including _system and _audit, instead of --ledger
+    /// Audit every ledger in the cluster, including _system, _audit and those created later, instead of --ledger
     #[arg(long)]
     all_ledgers: bool,
 
@@ -68,6 +71,10 @@ pub(crate) struct Args {
     /// Also read every value, and accept a missing value only if it was erased
     #[arg(long)]
     values: bool,
+
+    /// Do not verify the signatures of authors and administrators, which needs the policy of _system and the right to read it
+    #[arg(long)]
+    no_signature_check: bool,
 
     /// Also audit this ledger, and rebuild the tree and search index of its Sigstore log; needs the role reader
     #[arg(long, value_name = "LEDGER", value_parser = LedgerName::new)]
@@ -81,6 +88,10 @@ pub(crate) struct Args {
     #[arg(long, value_name = "IP:PORT")]
     listen: Option<SocketAddr>,
 
+    /// Serve the names, sizes and checkpoints of private ledgers too, to anyone who reaches --listen
+    #[arg(long, requires = "listen")]
+    show_private_ledgers: bool,
+
     /// Act as a witness for the logs in this policy: cosign checkpoints that are consistent with earlier ones and, for ledgers
     /// audited here, have been recomputed; may be repeated
     #[arg(long, value_name = "FILE", requires = "witness_listen")]
@@ -93,6 +104,10 @@ pub(crate) struct Args {
     /// Recompute what is missing of dropped ledgers from their archives
     #[arg(long)]
     read_archives: bool,
+
+    /// Accept that ledgers were dropped before they were audited to their end
+    #[arg(long, conflicts_with = "read_archives")]
+    allow_dropped: bool,
 
     /// Audit a ledger from its beginning if the present cluster lacks entries that were audited in this earlier one; may be repeated
     #[arg(long, value_name = "CLUSTER", value_parser = ClusterOrigin::parse)]
@@ -131,6 +146,8 @@ struct Audited {
     signatures: Option<String>,
     /// The final size if the audit ended at a drop. Entries from `size` on were not recomputed.
     dropped_at: Option<String>,
+    /// The log index from which a dropped ledger lacks some or all checks.
+    unaudited_from: Option<String>,
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
@@ -164,6 +181,9 @@ async fn audit(global: &Global, session: &Session, args: &Args) -> Result<Exit, 
     let config = ServiceConfig {
         directory: args.dir.clone().unwrap_or_else(|| ".".into()),
         ledgers,
+        new_ledgers: args.all_ledgers,
+        signatures: !args.no_signature_check,
+        allow_dropped: args.allow_dropped,
         once: args.once,
         values: args.values,
         compare_every: args.compare_every,
@@ -171,7 +191,8 @@ async fn audit(global: &Global, session: &Session, args: &Args) -> Result<Exit, 
         witness,
         sigstore,
     };
-    let report = |event: Event<'_>| show(session.output, event);
+    let has_labels = args.listen.is_some() && !args.show_private_ledgers;
+    let report = |event: Event<'_>| show(session.output, event, has_labels);
     if !args.accept_loss.is_empty() {
         let steps = carry_over(&session.client, &config.directory, &config.ledgers, &args.accept_loss).await;
         let steps = steps.map_err(|error| not_carried_over(global, error))?;
@@ -184,19 +205,42 @@ async fn audit(global: &Global, session: &Session, args: &Args) -> Result<Exit, 
         Service::open(&session.client, config, report).await.map_err(|error| stopped(global, error))?;
     let serving = match args.listen {
         Some(address) => Either::Left(
-            quorate_audit::http::serve(address, service.progress()).await.map_err(CliError::other)?,
+            quorate_audit::http::serve(address, service.overview(), args.show_private_ledgers)
+                .await
+                .map_err(CliError::other)?,
         ),
         None => Either::Right(std::future::pending()),
     };
     let done = tokio::select! {
-        _ = stop.received() => return Ok(Exit::Done),
+        signal = stop.received() => return match args.once {
+            true => Err(CliError::other(format!("interrupted by {signal}"))),
+            false => Ok(Exit::Done),
+        },
         () = serving => return Err(CliError::other("the HTTP server has stopped")),
         done = service.run(report) => done.map_err(|error| stopped(global, error))?,
     };
-    session.output.result("audit", &Document { ledgers: done.iter().map(audited_ledger).collect() }, table)
+    let document = Document { ledgers: done.iter().map(audited_ledger).collect() };
+    session.output.result("audit", &document, table)?;
+    require_complete(args, &done)
 }
 
-fn show(output: Output, event: Event<'_>) {
+fn require_complete(args: &Args, done: &[AuditedLedger]) -> Result<Exit, CliError> {
+    if let Some(unchecked) = done.iter().find(|it| it.signatures.is_none() && !args.no_signature_check) {
+        return Err(CliError::failed(
+            format!("the audit is incomplete: the signatures in {} could not be checked", unchecked.name),
+            "give the cluster's _system.policy too, and a key with the role auditor; --no-signature-check audits without them",
+        ));
+    }
+    match done.iter().find(|it| it.unaudited_from.is_some() && !args.allow_dropped) {
+        Some(partial) => Err(CliError::failed(
+            format!("the audit is incomplete: {} was dropped before it was audited to its end", partial.name),
+            "--read-archives audits the rest; if the archive is gone, --allow-dropped accepts that",
+        )),
+        None => Ok(Exit::Done),
+    }
+}
+
+fn show(output: Output, event: Event<'_>, has_labels: bool) {
     match event {
         Event::CarriedOver(Succession::Continued { from, next }) => output.hint(&format!(
             "{}: this cluster was restored from {}, and has all that was audited there, up to size {next}",
@@ -207,12 +251,16 @@ fn show(output: Output, event: Event<'_>) {
             let why = loss.as_ref().map_or_else(|| format!("this cluster does not continue {from}"), ToString::to_string);
             output.warn(&format!("{why}; the earlier audit was moved to {}", file.display()));
         }
-        Event::Opened { ledger, next } => output.hint(&format!("{ledger}: from log index {next} on")),
-        Event::Dropped { ledger, size, recomputed } if recomputed == size => {
+        Event::Opened { ledger, next, label } if has_labels && !ledger.is_system() => {
+            output.hint(&format!("{ledger}: from log index {next} on; unless it is public, its metrics are labelled {label}"));
+        }
+        Event::Opened { ledger, next, .. } => output.hint(&format!("{ledger}: from log index {next} on")),
+        Event::LedgersUnlisted(error) => output.warn(&format!("new ledgers cannot be found: {error}; retrying")),
+        Event::Dropped { ledger, size, audited } if audited == size => {
             output.hint(&format!("{ledger}: dropped at size {size}, with the root that was recomputed"));
         }
-        Event::Dropped { ledger, size, recomputed } => output.warn(&format!(
-            "{ledger}: dropped at size {size}, but recomputed only up to size {recomputed}; --read-archives audits the rest"
+        Event::Dropped { ledger, size, audited } => output.warn(&format!(
+            "{ledger}: dropped at size {size}, but audited only up to size {audited}; --read-archives audits the rest"
         )),
         Event::Stalled { ledger, problem } => output.warn(&format!("{ledger}: {problem}; retrying")),
         Event::GatewayUnchecked(error) => output.warn(&error.to_string()),
@@ -266,13 +314,15 @@ fn not_carried_over(global: &Global, error: SuccessionError) -> CliError {
     }
 }
 
-fn audited_ledger(AuditedLedger { name, followed, signatures, dropped_at }: &AuditedLedger) -> Audited {
+fn audited_ledger(audited: &AuditedLedger) -> Audited {
+    let AuditedLedger { name, followed, signatures, dropped_at, unaudited_from } = audited;
     Audited {
         ledger: name.to_string(),
         size: followed.size.to_string(),
         log_root: followed.root.to_string(),
         signatures: signatures.map(|count| count.to_string()),
         dropped_at: dropped_at.map(|size| size.to_string()),
+        unaudited_from: unaudited_from.map(|index| index.to_string()),
     }
 }
 
@@ -286,15 +336,16 @@ fn table(document: &Document) -> String {
             audited.signatures.as_deref().unwrap_or("not checked"),
         ]);
     }
-    let is_partial = |audited: &&Audited| audited.dropped_at.as_ref().is_some_and(|end| *end != audited.size);
-    let partial = document.ledgers.iter().filter(is_partial);
-    let notes = partial.map(|audited| {
-        format!("{} was dropped, and is not audited beyond size {}\n", audited.ledger, audited.size)
+    let notes = document.ledgers.iter().filter_map(|audited| {
+        let size = audited.unaudited_from.as_ref()?;
+        Some(format!("{} was dropped, and is not audited beyond size {size}\n", audited.ledger))
     });
-    format!(
-        "{table}all checkpoints match the recomputed entries, and all nodes agree\n{}",
-        notes.collect::<String>()
-    )
+    let notes: String = notes.collect();
+    let conclusion = match notes.is_empty() && document.ledgers.iter().all(|it| it.signatures.is_some()) {
+        true => "all checkpoints match the recomputed entries, and all nodes agree",
+        false => "the audit is partial; what it checked matches",
+    };
+    format!("{table}{conclusion}\n{notes}")
 }
 
 /// Why an audit ended; what does not match is saved first.

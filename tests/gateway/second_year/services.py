@@ -103,7 +103,7 @@ class Auditor(Service):
 
     def command(self):
         log = f"--sigstore-log sigstore --sigstore-url {self.gateway.url}"
-        return f"quorate audit --dir audit --all-ledgers {log} --listen {self.address}"
+        return f"quorate audit --dir audit --all-ledgers {log} --listen {self.address} --show-private-ledgers"
 
     def size(self, ledger):
         return metric(self.address, f'quorate_audit_size{{ledger="{ledger}"}}')

@@ -158,7 +158,9 @@ fn commands(cluster: &Cluster, shell: &Shell) {
         ("authenticate -l old receipt", 5, "was dropped"),
         ("scan -l _audit", 0, "drop"),
         ("audit --once --dir complete -l old", 0, "with the root that was recomputed"),
-        ("audit --once --dir new --all-ledgers", 0, "not audited beyond size 0"),
+        ("audit --once --dir complete -l old --values", 1, "not audited beyond size 0"),
+        ("audit --once --dir new --all-ledgers", 1, "--read-archives audits the rest"),
+        ("audit --once --dir new --all-ledgers --allow-dropped", 0, "not audited beyond size 0"),
         ("audit --once --dir new -l old --read-archives --values -o json", 0, "\"size\": \"11\""),
     ] {
         ends(shell, line, code, words);

@@ -9,6 +9,7 @@ use quorate_audit::{
     SigstoreConfig, all_ledgers, ensure_witness_key,
 };
 use quorate_client::{Checkpoint, Client, Policy, Revision, SignedNote, Transaction};
+use quorate_core::access::Role;
 use quorate_core::name::LedgerName;
 use quorate_memory::MemoryCluster;
 use quorate_sigstore::Setup;
@@ -20,6 +21,9 @@ fn config(directory: &Path) -> ServiceConfig {
     ServiceConfig {
         directory: directory.to_owned(),
         ledgers: vec![LedgerName::new("default").unwrap()],
+        new_ledgers: false,
+        signatures: true,
+        allow_dropped: false,
         once: true,
         values: true,
         compare_every: Duration::from_millis(20),
@@ -129,7 +133,7 @@ async fn a_running_auditor_follows_new_writes_and_cosigns_for_a_policy_that_requ
 
     let config = ServiceConfig { once: false, ..config(directory.path()) };
     let service = Service::open(&client, config, |_| ()).await.unwrap();
-    let (_, progress) = service.progress().remove(0);
+    let progress = service.overview().audits().remove(0).progress;
     assert!(progress.unready().is_some());
     let reach = async |checkpoint: &Checkpoint| {
         while progress.snapshot().size < checkpoint.size.get() || progress.snapshot().comparisons == 0 {
@@ -145,6 +149,40 @@ async fn a_running_auditor_follows_new_writes_and_cosigns_for_a_policy_that_requ
         let second = commit(&client, Transaction::new().put("b", "1")).await;
         assert_eq!(reach(&second).await.keys, 2);
         assert_eq!(progress.unready(), None);
+    };
+    tokio::select! {
+        ended = service.run(|_| ()) => panic!("the audit ended: {ended:?}"),
+        observed = tokio::time::timeout(LIMIT, observe) => observed.unwrap(),
+    }
+}
+
+async fn until(condition: impl Fn() -> bool) {
+    while !condition() {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+}
+
+#[tokio::test]
+async fn a_running_auditor_finds_new_ledgers_and_learns_which_are_public() {
+    let cluster = MemoryCluster::new();
+    let client = cluster.client();
+    let directory = tempfile::tempdir().unwrap();
+    let ledgers = all_ledgers(&client).await.unwrap();
+    let config = ServiceConfig { ledgers, new_ledgers: true, once: false, ..config(directory.path()) };
+    let service = Service::open(&client, config, |_| ()).await.unwrap();
+    let overview = service.overview();
+    let audit_of = |name: &str| overview.audits().into_iter().find(|audit| audit.name.as_str() == name);
+    assert!(!audit_of("default").unwrap().is_public);
+    let observe = async {
+        until(|| audit_of("default").unwrap().is_public).await;
+        cluster.create_ledger("later");
+        client.ledger("later").commit(Transaction::new().put("a", "1")).await.unwrap();
+        until(|| audit_of("later").is_some_and(|audit| audit.progress.snapshot().keys == 1)).await;
+
+        cluster.close();
+        until(|| !audit_of("later").unwrap().is_public).await;
+        cluster.grant("anonymous", Role::Verifier);
+        until(|| audit_of("default").unwrap().is_public).await;
     };
     tokio::select! {
         ended = service.run(|_| ()) => panic!("the audit ended: {ended:?}"),
