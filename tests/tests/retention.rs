@@ -68,7 +68,7 @@ async fn values_are_erased_by_prefix_by_age_and_from_a_list() {
     let by = async |line: String| erased_by(&ledger, || drop(erase(&line))).await;
     assert_eq!(by(format!("--prefix log/ --older-than {recent}")).await, "log/1@1 log/2@1");
     assert_eq!(by("--older-than 0s --keep-current".to_owned()).await, "setting@1");
-    assert_eq!(by(format!("--older-than 0s --since {recent}")).await, "log/3@1");
+    assert_eq!(by(format!("--older-than 0s --since {recent} --include-current")).await, "log/3@1");
 
     let key = add(&shell, "eraser", "eraser", "default");
     assert_eq!(erased_by(&ledger, || an_eraser_needs_a_list(&shell, &cluster, &key)).await, "=a@1 b@1");
@@ -78,7 +78,7 @@ async fn values_are_erased_by_prefix_by_age_and_from_a_list() {
     let by_prefix = || drop(done(run(&eraser, "erase --prefix later --i-understand default --max 1")));
     assert_eq!(erased_by(&ledger, by_prefix).await, "later@1");
 
-    assert_eq!(by("--older-than 0s".to_owned()).await, "c@1 person/10@1 setting@2");
+    assert_eq!(by("--older-than 0s --include-current".to_owned()).await, "c@1 person/10@1 setting@2");
     assert!(values(&ledger).await.is_superset(&["_import/x@1".to_owned(), format!("{artifact}@1")].into()));
     assert_eq!(by("--prefix _import/ --include-protected".to_owned()).await, "_import/x@1");
     assert_eq!(run_page(&shell, "docs/operations/retention.md"), 6);
@@ -99,6 +99,7 @@ fn nothing_is_erased_by_accident(shell: &Shell) {
         ("--prefix= --i-understand default --max 99", 2, "a value is required"),
         ("--i-understand default --max 99", 2, "error"),
         ("--older-than 2999-01-01 --i-understand default --max 99", 2, "in the future"),
+        ("--older-than 0s --i-understand default --max 99", 2, "--keep-current"),
         ("b --revision 1 --i-understand b --dry-run", 2, "cannot be used with"),
         ("--from wrong.csv --i-understand default --max 99", 4, "revision 2 of the key b"),
     ] {
@@ -115,12 +116,10 @@ fn an_eraser_needs_a_list(operator: &Shell, cluster: &Cluster, key: &str) {
         done(run(&eraser, "erase --from list.csv --i-understand default --max 1"));
     }
     let rows = r#"{"key": "b", "revision": 1} {"key": "_import/x", "revision": 1}"#;
-    let piped = done(
-        eraser.script(&format!("echo '{rows}' | quorate erase --from - --i-understand default --max 1")),
-    );
-    assert!(
-        piped.stderr.contains("left out 1 value") && piped.stderr.contains("unchecked"),
-        "{}",
-        piped.stderr
-    );
+    let piped = |rows: &str| {
+        eraser.script(&format!("echo '{rows}' | quorate erase --from - --i-understand default --max 1"))
+    };
+    fails(&piped(rows), 1, "nothing was erased: the list has 1 value that");
+    let erased = done(piped(r#"{"key": "b", "revision": 1}"#));
+    assert!(erased.stderr.contains("unchecked"), "{}", erased.stderr);
 }

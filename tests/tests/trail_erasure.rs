@@ -198,7 +198,8 @@ fn erasures_survive_a_restore_whether_or_not_the_ledger_is_rotated_again() {
         }
         let reconcile = "quorate backup reconcile later --old-policy client/default.policy";
         let left = || {
-            let selected = run("quorate erase --older-than 0s --dry-run -o json", 0, "").document();
+            let selected =
+                run("quorate erase --older-than 0s --include-current --dry-run -o json", 0, "").document();
             let keys = selected["first"]
                 .as_array()
                 .unwrap()
@@ -227,7 +228,7 @@ fn the_documented_erasure_finds_numbers_and_text_and_fails_if_its_query_fails() 
 
     run(&format!("{} | {erase}", query.replace("events", "missing")), 2, "may have failed");
     run(&format!("{query} | head -n -3 | {erase}"), 2, "nothing was erased");
-    run(&format!("quorate erase --from /dev/null {CONFIRM}"), 0, "the list has no text");
+    run(&format!("quorate erase --from /dev/null {CONFIRM}"), 2, "the list has no text");
     run(&format!("true | {erase} --allow-empty"), 0, "nothing to erase");
     run(&format!("{} | {erase} --dry-run", query.replace("-o json", "--format csv")), 0, "failed halfway");
     run(&format!("{query} | {erase}"), 0, "erased 2 values");

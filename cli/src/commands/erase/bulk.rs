@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 
-use quorate_admin::retention::{self, ArchiveAccess, ListForm, Row, Scope, Selection};
+use quorate_admin::retention::{self, ArchiveAccess, ListForm, Row, Scope, Selection, TrailPlan};
 use quorate_client::Micros;
 use quorate_client::files::write_atomically;
 use quorate_time::clock;
@@ -57,6 +57,10 @@ pub(super) struct Args {
     /// Leave out each key's current value
     #[arg(long)]
     keep_current: bool,
+
+    /// Let --older-than without --prefix or --file erase the current values of keys
+    #[arg(long, requires = "older_than", conflicts_with = "keep_current")]
+    include_current: bool,
 
     /// Also erase artifact records, untrusts, SBOMs, attestations, Sigstore logs, and the cursors of imports and appends
     #[arg(long)]
@@ -142,14 +146,12 @@ fn read_list(path: &Path, args: &Args, key_as: KeyAs, output: Output) -> Result<
     };
     match list.form {
         ListForm::Blank if args.allow_empty => {}
-        ListForm::Blank if is_piped => {
+        ListForm::Blank => {
             return Err(CliError::usage(
                 "nothing was erased: the list has no text at all, so the command that wrote it may have failed",
                 "write the list with `quorate sql -o json`, whose result is never blank; --allow-empty accepts a blank list",
             ));
         }
-        // A script that writes the list to a file has seen the exit code of its query.
-        ListForm::Blank => output.warn("the list has no text at all; check that the command that wrote it succeeded"),
         ListForm::Lines if is_piped => output.warn(
             "CSV and JSON Lines look complete even if the command that wrote them failed halfway; check its exit code, or use \
              `quorate sql -o json`",
@@ -159,7 +161,7 @@ fn read_list(path: &Path, args: &Args, key_as: KeyAs, output: Output) -> Result<
     Ok(list.rows)
 }
 
-/// Saves the plan, says what it leaves out, and refuses it if it is larger than expected.
+/// Saves the plan, says what it leaves out, and refuses it if it is not what was probably meant.
 fn review(Erasure { session, scope, plan }: &Erasure<'_>, args: &Args) -> Result<(), CliError> {
     if let Some(path) = &args.save {
         let mut list = Vec::new();
@@ -173,6 +175,7 @@ fn review(Erasure { session, scope, plan }: &Erasure<'_>, args: &Args) -> Result
         written.map_err(CliError::io("write", path))?;
         write_atomically(path, &list)?;
     }
+    require_intended(plan, args)?;
     if plan.unlocated > 0 {
         session.output.warn(&format!(
             "left out {} of the list that no ledger between --since and --older-than has",
@@ -204,6 +207,29 @@ fn review(Erasure { session, scope, plan }: &Erasure<'_>, args: &Args) -> Result
             ),
         }),
         _ => Ok(()),
+    }
+}
+
+fn require_intended(plan: &TrailPlan, args: &Args) -> Result<(), CliError> {
+    if args.from.is_some() && plan.protected > 0 {
+        return Err(CliError::failed(
+            format!(
+                "nothing was erased: the list has {} that artifact verdicts, Sigstore logs, imports or appends may depend on",
+                text::count(plan.protected, "value")
+            ),
+            "remove them from the list, or add --include-protected (docs/operations/retention.md)",
+        ));
+    }
+    let is_by_age_alone = args.prefix.is_none() && args.from.is_none() && !args.include_current;
+    match plan.current.filter(|current| is_by_age_alone && *current > 0) {
+        Some(current) => Err(CliError::usage(
+            format!(
+                "nothing was erased: age alone also selects {}, which may merely not have changed",
+                text::count(current, "current value")
+            ),
+            "add --prefix events/ to erase old events, --keep-current to erase only replaced values, or --include-current",
+        )),
+        None => Ok(()),
     }
 }
 
