@@ -259,36 +259,33 @@ impl Follower {
         }
     }
 
-    /// Fails if lines may be missing, and the user could still supply them. A file that was open has been read as far as possible.
+    /// Fails if something suggests that lines are missing. The position stays, so the user can still supply them.
     fn report(&mut self, doubt: &Doubt) -> Result<(), Error> {
         let path = self.rotation.path().to_owned();
         let offset = self.position.unwrap_or_default().end;
-        let name = path.display();
-        let warning = match doubt {
-            Doubt::Unproven(reason) => format!("cannot rule out that lines of {name} are missing: {reason}"),
-            Doubt::Truncated => format!(
-                "{name} was truncated and no copy was found, so any lines after byte {offset} are lost; continuing at its start"
-            ),
-            Doubt::Gone if self.current.is_some() => format!(
-                "cannot rule out that lines of {name} are missing: the file that was read last was removed while reading was behind"
-            ),
-            Doubt::Gone | Doubt::Undecided(_) => {
-                let error = match doubt {
-                    Doubt::Undecided(reason) => Error::Undecided { path, reason: reason.clone() },
-                    _ if offset > 0 && self.position.is_some_and(|it| it.finished.is_none()) => {
-                        Error::Gap { path, offset }
-                    }
-                    _ => {
-                        Error::Undecided { path, reason: "all files that were seen last are gone".to_owned() }
-                    }
-                };
-                if !self.options.allow_gap {
-                    return Err(error);
-                }
-                format!("{error}; continuing with the next file")
+        let undecided = |reason: &str| Error::Undecided { path: path.clone(), reason: reason.to_owned() };
+        let error = match doubt {
+            Doubt::Unproven(reason) => {
+                let name = path.display();
+                self.output
+                    .warnings
+                    .push(format!("cannot rule out that lines of {name} are missing: {reason}"));
+                return Ok(());
             }
+            Doubt::Undecided(reason) => undecided(reason),
+            Doubt::Truncated => Error::Gap { path, offset },
+            Doubt::Gone if self.current.is_some() => {
+                undecided("the file that was read last was removed while reading was behind")
+            }
+            Doubt::Gone if offset > 0 && self.position.is_some_and(|it| it.finished.is_none()) => {
+                Error::Gap { path, offset }
+            }
+            Doubt::Gone => undecided("all files that were seen last are gone"),
         };
-        self.output.warnings.push(warning);
+        if !self.options.allow_gap {
+            return Err(error);
+        }
+        self.output.warnings.push(format!("{error}; continuing with the next file"));
         Ok(())
     }
 

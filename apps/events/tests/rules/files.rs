@@ -83,13 +83,29 @@ async fn a_follower_continues_through_renaming_replacement_and_truncation() {
 
         logs.write("app.log", "31\n");
         stream.wait_for_numbers(32).await;
-        stream.wait_for_warning("no copy was found").await;
+        stream.wait_for_warning("would be missing; continuing").await;
         stream.stop.send_replace(true);
         Ok(())
     };
-    let file = FileOptions { follow: true, ..logs.options() };
+    let file = FileOptions { follow: true, allow_gap: true, ..logs.options() };
     let (summary, ()) = tokio::try_join!(append(&stream, &file), producer).unwrap();
     assert_eq!(summary.events, 32);
+}
+
+#[tokio::test]
+async fn a_follower_fails_when_its_file_is_truncated_without_a_copy() {
+    let stream = Stream::new().await;
+    let logs = Logs::new(&numbers(0..10));
+    let producer = async {
+        stream.wait_for_numbers(10).await;
+        logs.write("app.log", "10\n");
+        stream.wait_for_numbers(11).await;
+    };
+    let file = FileOptions { follow: true, ..logs.options() };
+    tokio::select! {
+        result = append(&stream, &file) => assert!(matches!(result, Err(Error::Gap { offset: 20, .. })), "{result:?}"),
+        () = producer => panic!("the follower has continued after the gap"),
+    }
 }
 
 #[tokio::test]
