@@ -128,6 +128,10 @@ fn an_encrypted_backup_follows_through_an_outage_and_a_crash_and_restores() {
     );
     let restored = restore(&cluster, &["--identity", "backup.key"]);
     assert_eq!(ok(&operator(&restored), "get three --raw").stdout, "secret-3");
+
+    let mut follower = Follower::start(&shell, options);
+    cluster.kill(1);
+    assert_eq!(process::signal(&mut follower.child, "TERM", LIMIT).code(), Some(3));
 }
 
 #[test]

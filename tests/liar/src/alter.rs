@@ -60,6 +60,13 @@ impl Front {
                 let past = self.past.get.as_ref().and_then(|get| get.checkpoint.as_ref());
                 proof.note = with_lines_of(&proof.note, past.map_or("", |past| &past.note));
             }
+            Lie::OldCheckpoint => {
+                let past = self.past.get.as_ref().and_then(|get| get.checkpoint.as_ref());
+                if let Some(past) = past.filter(|past| past.note.lines().next() == proof.note.lines().next())
+                {
+                    proof.clone_from(past);
+                }
+            }
             Lie::WithheldCosignatures => proof.note = with_two_lines(&proof.note),
             Lie::RemovedCosigner => proof.note = signed_again(&proof.note, &self.liars).map_err(internal)?,
             _ => {}
@@ -79,7 +86,7 @@ impl Front {
                 let other = v1::GetRequest { key: bytes::Bytes::from_static(key), ..request.clone() };
                 *answer = self.honest_get(other).await?;
             }
-            Lie::StaleValue => {
+            Lie::StaleValue | Lie::OldCheckpoint if request.ledger == self.past.ledger => {
                 if let Some(past) = &self.past.get {
                     answer.state_proof.clone_from(&past.state_proof);
                     answer.item.clone_from(&past.item);

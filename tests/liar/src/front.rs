@@ -67,6 +67,8 @@ impl Front {
             hides_epochs: false,
         };
         let options = v1::ReadOptions { prove: true, ..v1::ReadOptions::default() };
+        // A client learns the current checkpoint by reading this key.
+        let key = if lie == Lie::OldCheckpoint { "\0" } else { key };
         let key = key.to_owned().into_bytes().into();
         let get = v1::GetRequest { ledger: ledger.to_owned(), key, options: Some(options.clone()) };
         let get = front.honest_get(get).await?;

@@ -27,6 +27,8 @@ pub enum Lie {
     AnotherKey,
     /// What the key held when it started, with the proof of then.
     StaleValue,
+    /// The checkpoint of when it started, whenever a client asks for the current one.
+    OldCheckpoint,
     /// The proof that some other key was never written.
     FalseAbsence,
     /// The value withheld, as if it had been erased.
@@ -69,6 +71,7 @@ const NAMES: &[(Lie, &str)] = &[
     (Lie::WrongLeaf, "wrong-leaf"),
     (Lie::AnotherKey, "another-key"),
     (Lie::StaleValue, "stale-value"),
+    (Lie::OldCheckpoint, "old-checkpoint"),
     (Lie::FalseAbsence, "false-absence"),
     (Lie::FalseErased, "false-erased"),
     (Lie::WithheldValues, "withheld-values"),

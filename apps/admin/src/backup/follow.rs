@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::try_join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_archive::{ArchiveError, Published, Recipients, Storage, Writer};
 use quorate_client::{CertifiedCheckpoint, Client, Error, Ledger, ReadOptions, TreeSize, TrustStore};
@@ -22,6 +23,9 @@ use super::error::BackupError;
 /// How many checkpoints are requested at a time.
 const CONCURRENT_REQUESTS: usize = 16;
 
+/// For how many ledgers a round asks every node. They take turns, so that the calls of a round do not multiply with the ledgers.
+const COMPARED_PER_ROUND: usize = 4;
+
 /// A round starts no further merge after this many bytes, so that merging delays new writes only briefly.
 const MERGE_BYTES: u64 = 16 << 20;
 
@@ -35,6 +39,8 @@ pub struct Follower {
     storage: Arc<dyn Storage>,
     recipients: Option<Recipients>,
     registry: Registry,
+    /// How many ledgers have had their turn to be compared.
+    turns: usize,
     /// `None` after a failed write.
     open: Option<OpenBackup>,
 }
@@ -70,7 +76,7 @@ impl Follower {
         recipients: Option<Recipients>,
     ) -> Result<Self, BackupError> {
         let mut follower =
-            Self { client, trust, storage, recipients, registry: Registry::default(), open: None };
+            Self { client, trust, storage, recipients, registry: Registry::default(), turns: 0, open: None };
         follower.open = Some(follower.open_backup()?);
         Ok(follower)
     }
@@ -122,6 +128,7 @@ impl Follower {
 
     /// The current checkpoint of every ledger, in the order of the manifest.
     async fn checkpoints(&mut self) -> Result<Vec<Target>, BackupError> {
+        self.compare_nodes().await?;
         let system = current(LedgerName::system(), self.client.ledger(LedgerName::SYSTEM)).await?;
         if self.registry.size != Some(system.certified.checkpoint().size) {
             self.registry = Registry::read(&self.client, &system.certified).await?;
@@ -131,6 +138,28 @@ impl Follower {
         let mut targets: Vec<Target> = requests.buffered(CONCURRENT_REQUESTS).try_collect().await?;
         targets.insert(0, system);
         Ok(targets)
+    }
+
+    /// Keeps one node that serves an old checkpoint from holding the backup back. If another has a newer one, the client goes on
+    /// reading there, in every ledger.
+    async fn compare_nodes(&mut self) -> Result<(), BackupError> {
+        let system = self.client.ledger(LedgerName::SYSTEM);
+        let ledgers = self.registry.ledgers.iter().map(|(_, ledger)| ledger).chain([&system]);
+        let count = self.registry.ledgers.len() + 1;
+        let due = ledgers.cycle().skip(self.turns % count).take(COMPARED_PER_ROUND.min(count));
+        let compared = try_join_all(due.map(|ledger| ledger.newest_of_all(None))).await;
+        self.turns = self.turns.wrapping_add(COMPARED_PER_ROUND);
+        match compared {
+            Ok(_) => Ok(()),
+            // Nodes that stop between two calls leave a proof missing too.
+            Err(error) if error.is_untrusted() && error.evidence().is_none() => {
+                Err(ArchiveError::io("update", self.storage.path(""))(std::io::Error::other(
+                    error.to_string(),
+                ))
+                .into())
+            }
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Copies and commits all ledgers, and returns the sizes that they have in the backup.

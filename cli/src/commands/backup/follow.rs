@@ -51,19 +51,24 @@ pub(super) async fn run(
     let report = BackupReport { destination: to.to_string(), added: 0, encrypted: recipients.is_some() };
     let mut follower =
         Follower::open(session.client.clone(), Arc::clone(&session.trust), storage, recipients)?;
-    follow(session, &mut follower, &metrics, report, stopping).await?;
+    let missed = follow(session, &mut follower, &metrics, report, stopping).await?;
     follower.close()?;
-    Ok(Exit::Done)
+    let Some(error) = missed else { return Ok(Exit::Done) };
+    Err(CliError::Partly {
+        done: STOPPED_BEHIND.to_owned(),
+        source: Box::new(error.into()),
+        next: "run the command again to copy them".to_owned(),
+    })
 }
 
-/// Runs rounds until one has begun after the request to stop.
+/// Runs rounds until one has begun after the request to stop. Returns the transient error of that round, if it has failed.
 async fn follow(
     session: &Session,
     follower: &mut Follower,
     metrics: &Metrics,
     report: BackupReport,
     mut stopping: watch::Receiver<bool>,
-) -> Result<(), CliError> {
+) -> Result<Option<BackupError>, CliError> {
     let output = session.output;
     let mut backoff = RETRIES;
     let mut warned: Option<Stopwatch> = None;
@@ -90,18 +95,18 @@ async fn follow(
             }
             Err(error @ BackupError::Client(Error::Denied { .. })) if is_first => return Err(error.into()),
             Err(error) if !is_transient(&error) => return Err(error.into()),
+            Err(error) if is_last => return Ok(Some(error)),
             Err(error) => {
                 metrics.failed();
-                if is_last || warned.is_none_or(|warned| warned.elapsed() >= WARNING_INTERVAL) {
-                    let next = if is_last { STOPPED_BEHIND } else { "retrying" };
-                    output.warn(&format!("{}; {next}", CliError::from(error).full_message()));
+                if warned.is_none_or(|warned| warned.elapsed() >= WARNING_INTERVAL) {
+                    output.warn(&format!("{}; retrying", CliError::from(error).full_message()));
                     warned = Some(Stopwatch::start());
                 }
                 backoff.next_delay()
             }
         };
         if is_last {
-            return Ok(());
+            return Ok(None);
         }
         timeout(pause, stopping.wait_for(|stop| *stop)).await.ok();
     }
@@ -119,5 +124,5 @@ async fn stop_on_signal(
     sleep(LAST_ROUND_LIMIT).await;
     output.warn(STOPPED_BEHIND);
     timeout(RELEASE_LIMIT, tokio::task::spawn_blocking(move || storage.abandon())).await.ok();
-    std::process::exit(0);
+    std::process::exit(Exit::Unavailable.code().into());
 }

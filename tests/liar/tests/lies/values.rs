@@ -1,9 +1,13 @@
-//! An auditor and an SQL copy accept that a value is missing only with the proof that it was erased.
+//! An auditor and an SQL copy accept that a value is missing only with the proof that it was erased, and a backup misses none.
+
+use std::time::Duration;
 
 use quorate_liar::{
     lie::Lie,
     stage::{Stage, put},
 };
+use quorate_tests::clock::wait_until;
+use quorate_tests::process;
 use quorate_tests::shell::{Shell, operate};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -26,4 +30,17 @@ async fn a_missing_value_needs_its_erasure() {
             shell.run(["sql", "--database", &format!("{}.db", lie.name()), "SELECT value FROM history"]);
         assert!(sql.code == code && sql.stdout.contains("withheld") == (code == 0), "{}", sql.stderr);
     }
+    a_backup_is_not_held_back(&stage).await;
+}
+
+async fn a_backup_is_not_held_back(stage: &Stage) {
+    let liar = stage.lie(Lie::OldCheckpoint, &[2]);
+    let [one, three] = [1, 3].map(|id| stage.cluster.nodes[&id].client);
+    let endpoints = format!("https://{},https://{one},https://{three}", liar.address);
+    let shell = Shell::of(&stage.cluster).with("QUORATE_ENDPOINTS", endpoints);
+    let mut backup = shell.command(["backup", "create", "--follow", "--out", "followed"]).spawn().unwrap();
+    wait_until("the first update", || shell.dir().join("followed/manifest.json").exists());
+    put(&stage.honest("writer").ledger("default"), "k", "hidden-by-one-node").await;
+    assert_eq!(process::signal(&mut backup, "TERM", Duration::from_secs(20)).code(), Some(0));
+    assert_eq!(shell.script("grep -rqa hidden-by-one-node ~/followed").code, 0);
 }
