@@ -84,6 +84,8 @@ fn exclusions_are_meant_as_written(shell: &Shell) {
         assert_eq!(document.get("warnings"), None, "{written}");
         assert!(!ran.stderr.contains("--exclude"), "{written}: {}", ran.stderr);
     }
+    run(shell, 2, "echo secret > secret.log; quorate notarize d secret.log --exclude '*.log'");
+    run(shell, 4, "quorate authenticate secret.log");
     for command in ["notarize", "authenticate", "untrust"] {
         let ran = run(shell, 0, &format!("quorate {command} d --exclude .gti -q -o json"));
         let warnings = ran.document()["warnings"].to_string();

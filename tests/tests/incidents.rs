@@ -99,6 +99,10 @@ fn a_withdrawal_that_would_stop_nothing_fails_before_it_writes() {
     for arguments in ["tool", "own tool", "tool --dry-run", "'pkg:npm/part@*'"] {
         refused(&format!("untrust {arguments}"), "--ledger builds");
     }
+    // A search that cannot finish does not keep the refusal from being written.
+    let undecided = run(&shell, 1, "quorate untrust pkg:npm/part@1.0.0 --database app/copy.db");
+    assert!(undecided.stderr.contains("did not finish"), "{}", undecided.stderr);
+    run(&shell, 20, "quorate authenticate pkg:npm/part@1.0.0 --detailed-exit-codes");
     run(
         &shell,
         0,
@@ -112,4 +116,8 @@ fn a_withdrawal_that_would_stop_nothing_fails_before_it_writes() {
     run(&shell, 20, "quorate authenticate pkg:npm/part -l builds --detailed-exit-codes");
     run(&shell, 0, "quorate notarize pkg:npm/bare && quorate untrust 'pkg:npm/bare@*'");
     run(&shell, 20, "quorate authenticate pkg:npm/bare --detailed-exit-codes");
+
+    let erase = "k=sbom/$(sha256sum app.json | cut -c-64)/; quorate erase --prefix $k --include-protected";
+    run(&shell, 0, &format!("{erase} --i-understand builds --max 1 && quorate impact"));
+    assert!(run(&shell, 1, "quorate impact pkg:npm/part").stderr.contains("may be incomplete"));
 }

@@ -82,6 +82,13 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     online(global, async |session| {
         let watch = Stopwatch::start();
         let artifacts = args.artifacts.hash(session.output).await?;
+        // To check or refuse such a path too does no harm, whereas to trust it may.
+        if artifacts.notices().iter().any(|notice| matches!(notice, quorate_notary::Notice::NotExcluded(_))) {
+            return Err(CliError::usage(
+                "nothing was notarized, because an argument also matches --exclude",
+                "name the directory instead of its files, or leave out that argument",
+            ));
+        }
         let options = NotarizeOptions {
             idempotency_key: None,
             claim: args.record.claim(),

@@ -19,7 +19,6 @@ use quorate_verdict::commit::{artifact, object_id};
 use quorate_verdict::{Artifact, wrapper};
 
 use crate::error::GitError;
-use crate::observer::Notice;
 
 /// Longest commit object that is read, bytes.
 const MAX_COMMIT: usize = 64 << 20;
@@ -41,14 +40,9 @@ const SETTINGS: [&str; 4] = [
     "core.fsmonitor=false",
 ];
 
-/// The commit of a revision, or all commits of a range, oldest first. Adds a warning if several have the name, such as
-/// a branch and a tag.
-pub(crate) fn commits(
-    repository: &Path,
-    revision: &str,
-    all: bool,
-    warnings: &mut Vec<Notice>,
-) -> Result<Vec<Artifact>, GitError> {
+/// The commit of a revision, or all commits of a range, oldest first. Fails if several references have the name, such as a branch and
+/// a tag, because whoever can push a tag would choose the commit.
+pub(crate) fn commits(repository: &Path, revision: &str, all: bool) -> Result<Vec<Artifact>, GitError> {
     refuse_foreign_folder(repository)?;
     let answer = if all {
         run(repository, &["rev-list", "--reverse", "--end-of-options", revision, "--"])
@@ -59,10 +53,15 @@ pub(crate) fn commits(
         run(repository, &["rev-parse", "--verify", "--end-of-options", &commit])
     };
     let (ids, said) = answer.map_err(|error| explain_missing_history(error, revision))?;
-    let said = said.lines().filter_map(|line| line.strip_prefix("warning: "));
-    warnings.extend(said.filter(|warning| warning.contains("is ambiguous")).map(|warning| {
-        Notice::AmbiguousRevision { repository: repository.to_owned(), message: warning.to_owned() }
-    }));
+    let mut ambiguous = said
+        .lines()
+        .filter_map(|line| line.strip_prefix("warning: refname '")?.strip_suffix("' is ambiguous."));
+    // A full id always means its object, whichever references have that name.
+    let is_id =
+        |name: &str| [40, 64].contains(&name.len()) && name.bytes().all(|byte| byte.is_ascii_hexdigit());
+    if let Some(name) = ambiguous.find(|name| !is_id(name)) {
+        return Err(GitError::Ambiguous { repository: repository.to_owned(), name: name.to_owned() });
+    }
     let ids: Vec<&str> = ids.lines().filter(|line| !line.is_empty() && !line.starts_with("--")).collect();
     if ids.is_empty() {
         return Err(GitError::failed(repository, &format!("{revision} names no commit")));
@@ -251,8 +250,7 @@ mod tests {
     fn a_commit_has_the_digest_of_what_git_prints_of_it() {
         let dir = repository(2);
         let object = git_in(dir.path(), &["cat-file", "commit", "HEAD"]);
-        let [commit] =
-            <[Artifact; 1]>::try_from(commits(dir.path(), "HEAD", false, &mut Vec::new()).unwrap()).unwrap();
+        let [commit] = <[Artifact; 1]>::try_from(commits(dir.path(), "HEAD", false).unwrap()).unwrap();
         assert_eq!(commit.sha256, sha256(&[&object]));
         assert_eq!(commit.size, u64::try_from(object.len()).unwrap());
         assert_eq!(commit.metadata["git.subject"], "commit 1");
@@ -263,10 +261,10 @@ mod tests {
     #[test]
     fn a_range_is_all_its_commits_from_the_oldest() {
         let dir = repository(300);
-        let all = commits(dir.path(), "HEAD", true, &mut Vec::new()).unwrap();
+        let all = commits(dir.path(), "HEAD", true).unwrap();
         assert_eq!(all.len(), 300);
         assert_eq!(all[0].metadata["git.subject"], "commit 0");
-        let last = commits(dir.path(), "HEAD~2..HEAD", true, &mut Vec::new()).unwrap();
+        let last = commits(dir.path(), "HEAD~2..HEAD", true).unwrap();
         assert_eq!(last, all[298..]);
     }
 
@@ -274,19 +272,17 @@ mod tests {
     fn what_git_refuses_is_told_in_its_words() {
         let dir = repository(1);
         for (revision, all) in [("nowhere", false), ("nowhere..HEAD", true), ("HEAD..HEAD", true)] {
-            let error = commits(dir.path(), revision, all, &mut Vec::new()).unwrap_err();
+            let error = commits(dir.path(), revision, all).unwrap_err();
             assert!(matches!(error, GitError::Failed { .. }), "{error}");
         }
-        let error =
-            commits(Path::new("/nonexistent"), "HEAD", false, &mut Vec::new()).unwrap_err().to_string();
+        let error = commits(Path::new("/nonexistent"), "HEAD", false).unwrap_err().to_string();
         assert!(error.contains("/nonexistent"), "{error}");
     }
-    /// The only commit that a revision names, and git's warnings.
-    fn one(dir: &Path, revision: &str) -> (Artifact, Vec<Notice>) {
-        let mut warnings = Vec::new();
-        let found = commits(dir, revision, false, &mut warnings).unwrap();
-        let [commit] = <[Artifact; 1]>::try_from(found).unwrap();
-        (commit, warnings)
+
+    /// The only commit that a revision names.
+    fn one(dir: &Path, revision: &str) -> Artifact {
+        let [commit] = <[Artifact; 1]>::try_from(commits(dir, revision, false).unwrap()).unwrap();
+        commit
     }
 
     fn id(dir: &Path, revision: &str) -> String {
@@ -296,7 +292,7 @@ mod tests {
     #[test]
     fn replaced_commits_and_grafts_do_not_change_what_is_hashed() {
         let dir = repository(4);
-        let range = || commits(dir.path(), "HEAD", true, &mut Vec::new()).unwrap();
+        let range = || commits(dir.path(), "HEAD", true).unwrap();
         let (head, all) = (one(dir.path(), "HEAD"), range());
         git_in(dir.path(), &["replace", "HEAD", "HEAD~2"]);
         git_in(dir.path(), &["config", "core.useReplaceRefs", "true"]);
@@ -326,7 +322,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         git_in(dir.path(), &["init", "-q", "--object-format=sha256"]);
         git_in(dir.path(), &["commit", "-q", "--allow-empty", "-m", "one"]);
-        assert_eq!(one(dir.path(), "HEAD").0.name, format!("git:{}", id(dir.path(), "HEAD")));
+        assert_eq!(one(dir.path(), "HEAD").name, format!("git:{}", id(dir.path(), "HEAD")));
     }
 
     #[test]
@@ -338,9 +334,9 @@ mod tests {
         command.env_remove("GIT_ALLOW_PROTOCOL").env_remove("GIT_SHALLOW_FILE");
         command.args(["clone", "-q", "--depth=2", &source]).arg(&clone);
         assert!(command.status().unwrap().success());
-        let error = commits(&clone, "HEAD", true, &mut Vec::new()).unwrap_err();
+        let error = commits(&clone, "HEAD", true).unwrap_err();
         assert!(matches!(error, GitError::MissingHistory { .. }), "{error}");
-        assert_eq!(commits(&clone, "HEAD~1..HEAD", true, &mut Vec::new()).unwrap().len(), 1);
+        assert_eq!(commits(&clone, "HEAD~1..HEAD", true).unwrap().len(), 1);
         assert_eq!(one(&clone, "HEAD~1"), one(dir.path(), "HEAD~1"));
     }
 
@@ -350,7 +346,7 @@ mod tests {
         let link = format!("160000,{},lib/sub", id(dir.path(), "HEAD"));
         git_in(dir.path(), &["update-index", "--add", "--cacheinfo", &link]);
         std::fs::create_dir_all(dir.path().join("lib/sub")).unwrap();
-        let error = commits(&dir.path().join("lib/sub"), "HEAD", false, &mut Vec::new()).unwrap_err();
+        let error = commits(&dir.path().join("lib/sub"), "HEAD", false).unwrap_err();
         assert!(error.to_string().contains("not checked out"), "{error}");
         assert_eq!(one(&dir.path().join("lib"), "HEAD"), one(dir.path(), "HEAD"));
     }
@@ -382,20 +378,24 @@ mod tests {
         for name in
             ["untracked", "ignored", "src/new", "src/to-untracked", "fake", "sub/below", "bare.git/refs"]
         {
-            let error = commits(&at(name), "HEAD", false, &mut Vec::new()).unwrap_err();
+            let error = commits(&at(name), "HEAD", false).unwrap_err();
             assert!(error.to_string().contains("tracks no file in it"), "{name}: {error}");
         }
     }
 
     #[test]
-    fn an_ambiguous_name_is_told_and_a_text_can_be_searched_for() {
+    fn an_ambiguous_name_is_refused_and_a_text_can_be_searched_for() {
         let dir = repository(3);
         git_in(dir.path(), &["tag", "v1", "HEAD~1"]);
         git_in(dir.path(), &["branch", "v1", "HEAD"]);
-        let (commit, warnings) = one(dir.path(), "v1");
-        assert_eq!(commit.metadata["git.subject"], "commit 1");
-        let Notice::AmbiguousRevision { message, .. } = &warnings[0] else { panic!("{warnings:?}") };
-        assert!(message.contains("'v1' is ambiguous"), "{warnings:?}");
-        assert_eq!(one(dir.path(), ":/commit 0").0.metadata["git.subject"], "commit 0");
+        for (revision, all) in [("v1", false), ("HEAD~2..v1", true)] {
+            let error = commits(dir.path(), revision, all).unwrap_err();
+            assert!(matches!(&error, GitError::Ambiguous { name, .. } if name == "v1"), "{error}");
+        }
+        assert_eq!(one(dir.path(), "refs/tags/v1").metadata["git.subject"], "commit 1");
+        let head = id(dir.path(), "HEAD");
+        git_in(dir.path(), &["tag", &head, "HEAD~1"]);
+        assert_eq!(one(dir.path(), &head).metadata["git.subject"], "commit 2");
+        assert_eq!(one(dir.path(), ":/commit 0").metadata["git.subject"], "commit 0");
     }
 }

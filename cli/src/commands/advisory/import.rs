@@ -136,7 +136,7 @@ pub(super) async fn run(session: &Session, args: &Args) -> Result<Exit, CliError
     for path in args.paths.iter().filter(|path| *path != "-") {
         path.metadata().map_err(CliError::io("read", path))?;
     }
-    require_ledger_of_records(session).await?;
+    let choice = require_ledger_of_records(session).await?;
     let selection = Selection { ids: args.id.clone(), ecosystems: args.ecosystem.clone() };
     let options = ImportOptions { dry_run: args.dry_run, retrust: args.retrust };
     let spinner = session.output.spinner();
@@ -155,7 +155,7 @@ pub(super) async fn run(session: &Session, args: &Args) -> Result<Exit, CliError
     warn(session, args, &report, &document);
     session.output.result("advisory_import", &document, |document| summary(document, &report))?;
     Ok(match (report.problems.count, report.missing.len()) {
-        (0, 0) => Exit::Done,
+        (0, 0) => choice.conclude()?,
         (0, _) => Exit::NotFound,
         _ => Exit::Error,
     })

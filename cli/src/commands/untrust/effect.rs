@@ -10,7 +10,7 @@ use std::time::Duration;
 use quorate_mirror::{Snapshot, Subject};
 use quorate_notary::{Artifact, Artifacts, Claim, Identity, Kind, Notary, Status};
 
-use super::elsewhere::{self, SEARCH_TIME};
+use super::elsewhere::{self, Choice, SEARCH_TIME, Search};
 use super::search::{snapshot, within};
 use crate::commands::impact::near;
 use crate::copy::LocalCopy;
@@ -66,24 +66,38 @@ impl Request {
         &self,
         session: &Session,
         copy: &LocalCopy,
-    ) -> Result<(), CliError> {
+    ) -> Result<Choice, CliError> {
         if session.is_ledger_chosen {
-            return Ok(());
+            return Ok(Choice::Sound);
         }
         let (request, own, copy) = (self.clone(), session.for_ledger(&session.ledger_name), copy.clone());
         let search = async move |scratch| match elsewhere::other_ledgers(&own).await?.is_empty() {
-            true => Ok(None),
+            true => Ok(Some(Vec::new())),
             false => request.unmatched(&own, &copy, scratch).await.map(Some),
         };
-        let Ok(Some(unmatched)) = within(SEARCH_TIME, search).await else { return Ok(()) };
+        let known = within(SEARCH_TIME, search).await.ok().flatten();
+        // If it is not known what `default` lacks, a finding elsewhere proves nothing, but the absence of one still does.
+        let is_proven = known.is_some();
+        let all = || {
+            self.artifacts.iter().map(|(it, own)| (it.clone(), self.subjects[own.start].clone())).collect()
+        };
+        let unmatched: Vec<_> = known.unwrap_or_else(all);
         let stops_nothing = unmatched.len() == self.artifacts.len();
         let by_records = async {
-            if stops_nothing { elsewhere::require_ledger_of_records(session).await } else { Ok(()) }
+            if stops_nothing {
+                elsewhere::require_ledger_of_records(session).await
+            } else {
+                Ok(Choice::Sound)
+            }
         };
-        let (ledger, by_records) = tokio::join!(elsewhere::ledger_that_knows(session, unmatched), by_records);
-        let Some(ledger) = ledger else { return by_records };
-        let finding = format!("the ledger {ledger} has a match that the ledger default lacks");
-        Err(elsewhere::wrong_ledger(&finding, &ledger))
+        match tokio::join!(elsewhere::ledger_that_knows(session, unmatched), by_records) {
+            (Search::Found(ledger), _) if is_proven => {
+                let finding = format!("the ledger {ledger} has a match that the ledger default lacks");
+                Err(elsewhere::wrong_ledger(&finding, &ledger))
+            }
+            (Search::Nothing, by_records) => by_records,
+            (_, by_records) => by_records.map(|_| Choice::Unchecked),
+        }
     }
 
     /// The artifacts that the ledger does not know. If it is too large to be searched, those without a record of their own.
@@ -165,7 +179,7 @@ impl Request {
 
 /// The warning if another ledger knows some of these artifacts.
 async fn other_ledger(session: &Session, unmatched: Vec<(Artifact, Subject)>) -> Option<String> {
-    let ledger = elsewhere::ledger_that_knows(session, unmatched).await?;
+    let Search::Found(ledger) = elsewhere::ledger_that_knows(session, unmatched).await else { return None };
     Some(format!(
         "the ledger {ledger} has a match; if your gates use that one, repeat the command with --ledger {ledger}"
     ))
