@@ -3,8 +3,10 @@
 use std::{
     fs::{self, File},
     io::{self, BufWriter, Read as _, Write},
-    path::{Path, PathBuf},
+    path::Path,
 };
+
+use quorate_files::{Draft, Readers};
 
 use crate::{error::ArchiveError, storage::Item};
 
@@ -84,33 +86,28 @@ pub(crate) fn holds(path: &Path, bytes: &[u8]) -> Result<bool, ArchiveError> {
     }
 }
 
-/// Creates a directory and its parents, durably.
+/// Creates a private directory and its parents, durably.
 pub(crate) fn create_dir(path: &Path) -> Result<(), ArchiveError> {
-    fs::create_dir_all(path).map_err(ArchiveError::io("create", path))?;
-    sync_parent(path)
+    quorate_files::create_dir(path, Readers::Owner).map_err(ArchiveError::io("create", path))
+}
+
+/// Creates or truncates a private file. Nothing is synced.
+pub(crate) fn create(path: &Path) -> Result<File, ArchiveError> {
+    quorate_files::options(Readers::Owner).truncate(true).open(path).map_err(ArchiveError::io("create", path))
 }
 
 /// Makes the name of a file or directory durable.
 pub(crate) fn sync_parent(path: &Path) -> Result<(), ArchiveError> {
-    sync_dir(path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new(".")))
+    quorate_files::sync_parent(path).map_err(ArchiveError::io("sync the directory of", path))
 }
 
-/// Makes the entries of a directory durable.
-pub(crate) fn sync_dir(path: &Path) -> Result<(), ArchiveError> {
-    File::open(path).and_then(|dir| dir.sync_all()).map_err(ArchiveError::io("sync", path))
+/// Makes a file, or the entries of a directory, durable.
+pub(crate) fn sync(path: &Path) -> Result<(), ArchiveError> {
+    quorate_files::sync(path).map_err(ArchiveError::io("sync", path))
 }
 
 /// Makes a directory durable, with its name and everything in it.
 pub(crate) fn sync_tree(path: &Path) -> Result<(), ArchiveError> {
-    let sync = |path: &Path| match File::open(path).and_then(|file| file.sync_all()) {
-        // File systems that cannot be written have nothing to sync.
-        Err(error)
-            if matches!(error.kind(), io::ErrorKind::ReadOnlyFilesystem | io::ErrorKind::InvalidInput) =>
-        {
-            Ok(())
-        }
-        synced => synced.map_err(ArchiveError::io("sync", path)),
-    };
     let mut directories = vec![path.to_owned()];
     while let Some(directory) = directories.pop() {
         for item in list(&directory)? {
@@ -122,50 +119,41 @@ pub(crate) fn sync_tree(path: &Path) -> Result<(), ArchiveError> {
         }
         sync(&directory)?;
     }
-    path.parent().filter(|parent| !parent.as_os_str().is_empty()).map_or(Ok(()), sync)
+    sync_parent(path)
 }
 
 /// Writes a file. Its bytes are on disk when this returns, but its name may not be: sync the directory.
 pub(crate) fn write(path: &Path, bytes: &[u8]) -> Result<(), ArchiveError> {
-    let written = File::create(path).and_then(|mut file| {
-        file.write_all(bytes)?;
-        file.sync_all()
-    });
-    written.map_err(ArchiveError::io("write", path))
+    let mut file = create(path)?;
+    file.write_all(bytes).and_then(|()| file.sync_all()).map_err(ArchiveError::io("write", path))
 }
 
 /// Replaces a file atomically: after a crash there is either the old one or the new one.
 pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<(), ArchiveError> {
-    let mut new = path.as_os_str().to_owned();
-    new.push(NEW);
-    let new = PathBuf::from(new);
-    write(&new, bytes)?;
-    fs::rename(&new, path).map_err(ArchiveError::io("replace", path))?;
-    sync_parent(path)
+    draft(path)?.with(bytes).and_then(Draft::replace).map_err(ArchiveError::io("write", path))
 }
 
-/// The same with contents that `fill` writes. The file keeps its permissions.
+/// The same with contents that `fill` writes. The file keeps its permissions, because its owner may have shared the archive.
 pub(crate) fn rewrite(
     path: &Path,
     fill: &mut dyn FnMut(&mut dyn Write) -> Result<(), ArchiveError>,
 ) -> Result<(), ArchiveError> {
+    let draft = draft(path)?;
+    if let Ok(old) = fs::metadata(path) {
+        draft.file().set_permissions(old.permissions()).map_err(ArchiveError::io("create", draft.path()))?;
+    }
+    let mut file = BufWriter::new(draft.file());
+    fill(&mut file)?;
+    file.flush().map_err(ArchiveError::io("write", draft.path()))?;
+    drop(file);
+    draft.replace().map_err(ArchiveError::io("replace", path))
+}
+
+/// The name is fixed, so that the next run finds what a crash has left, which may hold a value that was erased since.
+fn draft(path: &Path) -> Result<Draft, ArchiveError> {
     let mut new = path.as_os_str().to_owned();
     new.push(NEW);
-    let new = PathBuf::from(new);
-    // What an interrupted run left may be read-only, or a link.
-    remove(&new)?;
-    let mut write = || {
-        let file = File::create_new(&new).map_err(ArchiveError::io("create", &new))?;
-        if let Ok(old) = fs::metadata(path) {
-            file.set_permissions(old.permissions()).map_err(ArchiveError::io("create", &new))?;
-        }
-        let mut file = BufWriter::new(file);
-        fill(&mut file)?;
-        file.flush().and_then(|()| file.get_ref().sync_all()).map_err(ArchiveError::io("write", &new))?;
-        fs::rename(&new, path).map_err(ArchiveError::io("replace", path))
-    };
-    write().inspect_err(|_| drop(remove(&new)))?;
-    sync_parent(path)
+    Draft::at(new.as_ref(), path, Readers::Owner).map_err(ArchiveError::io("create", &new))
 }
 
 pub(crate) fn remove(path: &Path) -> Result<(), ArchiveError> {

@@ -29,7 +29,11 @@ pub struct Recipients {
 
 /// The secret keys with which files are decrypted.
 #[derive(Clone, Default)]
-pub struct Identities(Vec<Arc<dyn age::Identity + Send + Sync>>);
+pub struct Identities {
+    keys: Vec<Arc<dyn age::Identity + Send + Sync>>,
+    /// Their public keys, as in a recipients file.
+    public: Vec<u8>,
+}
 
 /// A recipient or an identity cannot be used. The messages never quote it, because it could be a secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -99,25 +103,40 @@ impl Recipients {
 }
 
 impl Identities {
+    /// A new identity that exists only in memory, for temporary files.
+    #[must_use]
+    pub fn ephemeral() -> Self {
+        let key = pq::Identity::generate();
+        Self { public: format!("{}\n", key.to_public()).into_bytes(), keys: vec![Arc::new(key)] }
+    }
+
+    /// The recipients whose files these identities open.
+    ///
+    /// # Errors
+    /// [`KeyError::NoRecipient`] or [`KeyError::Mixed`].
+    pub fn recipients(&self) -> Result<Recipients, KeyError> {
+        Recipients::parse(String::from_utf8_lossy(&self.public).lines())
+    }
+
     /// Adds the identities in the text of an identity file.
     ///
     /// # Errors
     /// [`KeyError::Identity`].
     pub fn add(&mut self, file: &str) -> Result<(), KeyError> {
         let lines: Vec<&str> = file.lines().map(str::trim).collect();
-        let file = IdentityFile::from_buffer(lines.join("\n").as_bytes()).ok();
-        let identities = file.and_then(|file| file.into_identities().ok()).filter(|all| !all.is_empty());
-        self.0.extend(identities.ok_or(KeyError::Identity)?.into_iter().map(Arc::from));
+        let file = IdentityFile::from_buffer(lines.join("\n").as_bytes()).map_err(|_| KeyError::Identity)?;
+        file.write_recipients_file(&mut self.public).map_err(|_| KeyError::Identity)?;
+        self.keys.extend(file.into_identities().map_err(|_| KeyError::Identity)?.into_iter().map(Arc::from));
         Ok(())
     }
 
     /// A reader that decrypts the file at `path`. It fails with [`io::ErrorKind::InvalidData`] where the file was changed.
     pub(crate) fn reader<R: BufRead>(&self, input: R, path: &Path) -> Result<StreamReader<R>, ArchiveError> {
-        let identities = self.0.iter().map(|identity| &**identity as &dyn age::Identity);
+        let identities = self.keys.iter().map(|identity| &**identity as &dyn age::Identity);
         Decryptor::new_buffered(input).and_then(|file| file.decrypt(identities)).map_err(
             |error| match error {
                 DecryptError::NoMatchingKeys => {
-                    ArchiveError::Encrypted { path: path.to_owned(), has_identity: !self.0.is_empty() }
+                    ArchiveError::Encrypted { path: path.to_owned(), has_identity: !self.keys.is_empty() }
                 }
                 error => ArchiveError::file(path, format!("it is not a valid age file: {error}")),
             },

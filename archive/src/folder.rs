@@ -30,7 +30,7 @@ impl Folder {
         for item in self.list(folder)?.iter().filter(|item| item.bytes.is_none()) {
             self.sync(&format!("{folder}/{}", item.name))?;
         }
-        durable::sync_dir(&self.path(folder))
+        durable::sync(&self.path(folder))
     }
 }
 
@@ -121,8 +121,10 @@ impl Storage for Folder {
 
     fn lock(&self, name: &str) -> Result<Box<dyn Send + Sync>, ArchiveError> {
         durable::create_dir(&self.dir)?;
+        // Release 0.3.0 left this directory to the umask. It may be missing, or on a file system without modes.
+        quorate_files::hide(&self.path(LEDGERS)).ok();
         let path = self.path(name);
-        let file = fs::File::options().create(true).append(true).open(&path);
+        let file = quorate_files::options(quorate_files::Readers::Owner).open(&path);
         let file = file.map_err(ArchiveError::io("open", &path))?;
         match file.try_lock() {
             Ok(()) => Ok(Box::new(file)),

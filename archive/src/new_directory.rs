@@ -70,15 +70,14 @@ impl NewDirectory {
             return Err(ArchiveError::io("finish", place)(io::ErrorKind::Interrupted.into()));
         }
         if !place.exists() {
-            fs::rename(&making, &place).map_err(ArchiveError::io("rename", &making))?;
-            return durable::sync_parent(&place);
+            return quorate_files::rename(&making, &place).map_err(ArchiveError::io("rename", &making));
         }
         for item in durable::list(&making)? {
             let from = making.join(&item.name);
-            fs::rename(&from, place.join(&item.name)).map_err(ArchiveError::io("move", &from))?;
+            quorate_files::rename(&from, &place.join(&item.name)).map_err(ArchiveError::io("move", &from))?;
         }
         fs::remove_dir(&making).map_err(ArchiveError::io("remove", &making))?;
-        durable::sync_dir(&place)
+        durable::sync(&place)
     }
 }
 

@@ -314,10 +314,13 @@ fn is_replacing(name: &str) -> bool {
     segment.and_then(storage::first_of).is_some()
 }
 
-/// `policy` with the logs that only `own` lists.
+/// `policy` with the logs that only `own` lists, if they are of a cluster that it names. Its witnesses may also sign for others.
 pub(crate) fn policy_over(own: &Policy, policy: &Policy) -> Result<Policy, PolicyFileError> {
     let mut text = Vec::new();
-    for log in own.logs().iter().filter(|log| policy.log(log.key().name()).is_none()) {
+    let cluster_of = |origin: &str| origin.rsplit_once('/').map(|(cluster, _)| cluster.to_owned());
+    let clusters: Vec<_> = policy.logs().iter().map(|log| cluster_of(log.key().name())).collect();
+    let is_added = |origin: &str| policy.log(origin).is_none() && clusters.contains(&cluster_of(origin));
+    for log in own.logs().iter().filter(|log| is_added(log.key().name())) {
         text.extend_from_slice(format!("log {}\n", log.key()).as_bytes());
     }
     text.extend(policy.to_bytes());

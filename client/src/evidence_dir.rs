@@ -4,12 +4,12 @@
 //! once, and no proof replaces another. A file is written under another name, made durable and renamed, so that it is
 //! complete or absent. `docs/formats.md`, section 4.2, describes the format; verifying it takes only public keys.
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use quorate_core::evidence::Evidence;
 use quorate_core::hash::sha256;
+use quorate_files::Readers;
 
 /// Hexadecimal digits of the hash in the name of a file.
 const NAME_DIGITS: usize = 16;
@@ -40,13 +40,8 @@ impl EvidenceDir {
         if path.try_exists()? {
             return Ok(path);
         }
-        fs::create_dir_all(&self.0)?;
-        let new = path.with_extension(format!("{}.new", std::process::id()));
-        let mut file = File::create(&new)?;
-        file.write_all(format!("{json}\n").as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&new, &path)?;
-        File::open(&self.0)?.sync_all()?;
+        quorate_files::create_dir(&self.0, Readers::Owner)?;
+        quorate_files::replace(&path, format!("{json}\n").as_bytes(), Readers::Owner)?;
         Ok(path)
     }
 }

@@ -1,14 +1,15 @@
 //! Reads and writes the files that users name: values, receipts, keys and other text.
 //!
 //! Reads have a size limit, and text may have a byte order mark, CRLF line endings or UTF-16 encoding. Writes replace a
-//! regular file atomically, and also accept pipes and devices.
+//! regular file atomically, and also accept pipes and devices. Only the owner can read a file, unless it is [published](publish).
 
 use std::ffi::OsStr;
-use std::fs::{self, File, OpenOptions, Permissions};
+use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use quorate_core::text::{self, NotUtf8};
+use quorate_files::Readers;
 use zeroize::Zeroizing;
 
 /// The longest value that any cluster accepts, bytes.
@@ -100,36 +101,30 @@ fn open(path: &Path) -> Result<File, FileError> {
     File::open(path).map_err(FileError::io("open", path))
 }
 
-/// Creates a directory and its parents, unless they exist.
+/// Creates a directory that only its owner can enter, and its parents, unless they exist.
 pub fn create_directory(path: &Path) -> Result<(), FileError> {
-    fs::create_dir_all(path).map_err(FileError::io("create directory", path))
+    quorate_files::create_dir(path, Readers::Owner).map_err(FileError::io("create directory", path))
 }
 
-/// Writes an output to what the user named. A plain file is replaced as a whole or not at all; links are followed, and stay.
-/// A pipe, a device or a descriptor such as /dev/stdout is written to.
+/// Creates a directory for files that are [published](publish), and its parents, unless they exist.
+pub fn create_public_directory(path: &Path) -> Result<(), FileError> {
+    quorate_files::create_dir(path, Readers::Everyone).map_err(FileError::io("create directory", path))
+}
+
+/// Writes an output to what the user named. A plain file is replaced as a whole or not at all, and only its owner can read it;
+/// links are followed, and stay. A pipe, a device or a descriptor such as /dev/stdout is written to.
 pub fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
-    let target = follow_links(path).map_err(FileError::io("write", path))?;
-    let written = match fs::metadata(&target) {
-        Ok(there) if !there.is_file() || is_descriptor(&target) => write_through(&target, bytes),
-        Ok(there) => return replace(&target, bytes, Some(there.permissions())),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return replace(&target, bytes, None),
-        Err(error) => Err(error),
-    };
-    written.map_err(FileError::io("write", path))
+    write_named(path, bytes, |file| quorate_files::replace(file, bytes, Readers::Owner))
 }
 
-/// Writes under another name beside the file, syncs, then renames.
-fn replace(path: &Path, bytes: &[u8], permissions: Option<Permissions>) -> Result<(), FileError> {
-    let mut name = path.file_name().unwrap_or_default().to_owned();
-    name.push(format!(".{}.new", std::process::id()));
-    let new = path.with_file_name(name);
-    let file = File::create(&new).and_then(|file| {
-        // Before anything is in it: who could not read the old file never reads the new one.
-        permissions.map_or(Ok(()), |permissions| file.set_permissions(permissions))?;
-        Ok(file)
-    });
-    write_synced(file, bytes).map_err(FileError::io("write", &new))?;
-    fs::rename(&new, path).map_err(FileError::io("replace", path))
+/// Like [`write_atomically`], for a file that others are meant to read, such as a policy.
+pub fn publish(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
+    write_named(path, bytes, |file| quorate_files::replace(file, bytes, Readers::Everyone))
+}
+
+fn write_named(path: &Path, bytes: &[u8], to_file: impl FnOnce(&Path) -> io::Result<()>) -> Result<(), FileError> {
+    let write = |target: PathBuf| if is_stream(&target) { write_through(&target, bytes) } else { to_file(&target) };
+    follow_links(path).and_then(write).map_err(FileError::io("write", path))
 }
 
 /// Writes to what is there and is no plain file. Syncing means nothing to it.
@@ -139,7 +134,7 @@ fn write_through(path: &Path, bytes: &[u8]) -> io::Result<()> {
     match descriptor {
         Some("1") => io::stdout().lock().write_all(bytes).and_then(|()| io::stdout().flush()),
         Some("2") => io::stderr().lock().write_all(bytes),
-        _ => OpenOptions::new().append(true).open(path)?.write_all(bytes),
+        _ => quorate_files::options(Readers::Owner).create(false).append(true).open(path)?.write_all(bytes),
     }
 }
 
@@ -162,18 +157,9 @@ fn follow_links(path: &Path) -> io::Result<PathBuf> {
     Err(io::Error::other(format!("more than {MOST} links follow each other")))
 }
 
-/// Writes a secret to a new file that only its owner can read (on Unix), or to a pipe, a device or a descriptor.
+/// Like [`write_atomically`], but never replaces a file.
 pub fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
-    let target = follow_links(path).map_err(FileError::io("write", path))?;
-    let written = if is_stream(&target) {
-        write_through(&target, bytes)
-    } else {
-        let mut options = OpenOptions::new();
-        #[cfg(unix)]
-        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-        write_synced(options.write(true).create_new(true).open(&target), bytes)
-    };
-    written.map_err(FileError::io("write", path))
+    write_named(path, bytes, |file| quorate_files::create(file, bytes, Readers::Owner))
 }
 
 /// Refuses a place for a secret before the secret is made: a file that exists, or a folder that does not.
@@ -193,12 +179,6 @@ pub fn check_place_of_secret(path: &Path) -> Result<(), FileError> {
 fn is_stream(path: &Path) -> bool {
     let is_special = |there: fs::Metadata| !there.is_file() && !there.is_dir();
     is_descriptor(path) || fs::metadata(path).is_ok_and(is_special)
-}
-
-fn write_synced(file: io::Result<File>, bytes: &[u8]) -> io::Result<()> {
-    let mut file = file?;
-    file.write_all(bytes)?;
-    file.sync_all()
 }
 
 #[cfg(test)]
@@ -230,16 +210,6 @@ mod tests {
         assert!(at("link").is_symlink() && at("second").is_symlink());
         std::os::unix::fs::symlink("circle", at("circle")).unwrap();
         assert!(write_atomically(&at("circle"), b"1").unwrap_err().to_string().contains("links"));
-    }
-
-    #[test]
-    fn who_may_read_a_file_stays_as_it_was() {
-        use std::os::unix::fs::PermissionsExt as _;
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("private");
-        write_secret(&path, b"1").unwrap();
-        write_atomically(&path, b"2").unwrap();
-        assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
     }
 
     #[test]
@@ -279,7 +249,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         fs::write(&path, "before, ").unwrap();
-        let open = OpenOptions::new().append(true).open(&path).unwrap();
+        let open = File::options().append(true).open(&path).unwrap();
         write_atomically(format!("/dev/fd/{}", open.as_raw_fd()).as_ref(), b"receipt").unwrap();
         assert_eq!(fs::read_to_string(&path).unwrap(), "before, receipt");
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);

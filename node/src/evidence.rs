@@ -11,7 +11,6 @@
 use std::{
     collections::BTreeSet,
     fs,
-    io::Write as _,
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
 };
@@ -140,13 +139,9 @@ fn name_of(evidence: &Evidence, text: &str) -> String {
 
 fn write(path: &Path, text: &str) -> std::io::Result<()> {
     if let Some(directory) = path.parent() {
-        fs::create_dir_all(directory)?;
+        quorate_files::create_dir(directory, quorate_files::Readers::Owner)?;
     }
-    let new = path.with_extension("new");
-    let mut file = fs::File::create(&new)?;
-    writeln!(file, "{text}")?;
-    file.sync_all()?;
-    fs::rename(&new, path)
+    quorate_files::replace(path, format!("{text}\n").as_bytes(), quorate_files::Readers::Owner)
 }
 
 #[cfg(test)]

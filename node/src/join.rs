@@ -209,7 +209,7 @@ fn make(
     let config =
         config_text(&plan, data_dir, invitation.certificates().is_none(), agent.map(AgentKey::socket))?;
     files::write_public(&making.join(CONFIG_FILE), config.as_bytes())?;
-    fs::rename(&making, dir).map_err(|source| io("name", dir, source))
+    quorate_files::rename(&making, dir).map_err(|source| io("name", dir, source))
 }
 
 /// The name of the folder until it is complete.
@@ -297,7 +297,7 @@ fn keep(file: &Path, secret: &[u8; 32]) -> Result<(), JoinError> {
         fs::remove_file(&writing).map_err(|source| io("remove", &writing, source))?;
     }
     write_seed(&writing, secret)?;
-    fs::rename(&writing, file).map_err(|source| io("name", file, source))
+    quorate_files::rename(&writing, file).map_err(|source| io("name", file, source))
 }
 
 fn security(config: &NodeConfig, own: PeerIdentity, clock: &Clock) -> Result<PeerSecurity, JoinError> {

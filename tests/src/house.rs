@@ -40,6 +40,36 @@ const FENCES: &[Fence] = &[
 const PURE: &[&str] =
     &["core/", "ledger/", "client/verifier/", "foundation/keys/", "apps/notary/versions/", "apps/verdict/"];
 
+/// The calls that create or name a file. Product code leaves them to `quorate-files`, which makes files private and durable.
+const CREATING: &[&str] = &[
+    "File::create(",
+    "File::create_new",
+    "File::options",
+    "OpenOptions::new",
+    "DirBuilder",
+    "fs::write",
+    "fs::create_dir",
+    "fs::rename",
+    "tempfile::tempdir",
+    "NamedTempFile",
+];
+
+/// Parts of the paths of the code that may make those calls: that crate, the code that works only inside a node's private data
+/// directory, and everything that is not shipped.
+const MAY_CREATE: &[&str] = &[
+    "foundation/files/",
+    "node/store/",
+    "node/src/consensus/",
+    "jepsen/",
+    "tests",
+    "examples/",
+    "benches/",
+    "fuzz",
+    "fixture",
+    "/model",
+    "/build.rs",
+];
+
 /// Licences that a dependency may have, or offer as a choice.
 pub const LICENCES: &[&str] = &[
     "MIT",
@@ -74,6 +104,13 @@ pub fn source_problems(path: &str, text: &str) -> Vec<String> {
         let allowed = fence.allowed.iter().any(|prefix| path.starts_with(prefix));
         if !allowed && names(text, fence.library) {
             problems.push(format!("{path} names {}; only {} may", fence.library, fence.allowed.join(", ")));
+        }
+    }
+    if !MAY_CREATE.iter().any(|part| path.contains(part)) {
+        let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+        let code = product.lines().filter_map(|line| line.split("//").next());
+        for call in code.filter_map(|line| CREATING.iter().find(|call| line.contains(**call))) {
+            problems.push(format!("{path} uses {call}; create files with quorate-files"));
         }
     }
     if PURE.iter().any(|prefix| path.starts_with(prefix)) {

@@ -153,6 +153,7 @@ fn a_planted_violation_of_each_rule_is_found() {
         ("node/src/api/x.rs", "//! x\nuse rocksdb::DB;\n", "rocksdb"),
         ("node/src/api/x.rs", "//! x\nlet x: openraft::Vote;\n", "openraft"),
         ("client/src/verify.rs", "//! x\nuse tonic::Status;\n", "tonic"),
+        ("cli/src/x.rs", "//! x\nfs::write(path, value)\n", "quorate-files"),
         ("core/src/x.rs", "//! x\nuse std::time::Instant;\n", "pure"),
         ("ledger/src/x.rs", "//! x\nuse tokio::sync::Mutex;\n", "pure"),
     ] {

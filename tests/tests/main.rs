@@ -40,6 +40,7 @@ mod fsync_error;
 mod hostile;
 mod message_limit;
 mod missing_data;
+mod modes;
 mod overload;
 mod power_cut;
 mod sick_nodes;

@@ -81,7 +81,7 @@ impl Records {
 
     fn open(directory: &Path) -> Result<Self, StoreError> {
         let path = directory.join("witness.db");
-        let opened = Database::builder().set_cache_size(CACHE).create(&path);
+        let opened = crate::store::open_database(&path, CACHE);
         let database =
             opened.map_err(|source| StoreError::Database { path: path.clone(), source: source.into() })?;
         Ok(Self { database, path })

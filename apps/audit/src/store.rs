@@ -117,7 +117,7 @@ impl Store {
     /// [`StoreError`]; also while another process has it open.
     pub(crate) fn open(path: &Path, cache_bytes: usize) -> Result<Self, StoreError> {
         let path = path.to_owned();
-        let opened = Database::builder().set_cache_size(cache_bytes).create(&path);
+        let opened = open_database(&path, cache_bytes);
         let database = opened.map_err(|error| database_error(&path, error))?;
         let store = Self { database, path };
         let tables = store.begin()?;
@@ -204,6 +204,13 @@ impl Store {
         }
         Ok(buckets)
     }
+}
+
+/// Creates the file if it is missing. redb would leave its mode to the umask.
+pub(crate) fn open_database(path: &Path, cache_bytes: usize) -> Result<Database, redb::DatabaseError> {
+    let file = quorate_files::options(quorate_files::Readers::Owner).read(true).open(path)?;
+    quorate_files::sync_parent(path)?;
+    Database::builder().set_cache_size(cache_bytes).create_file(file)
 }
 
 fn database_error(path: &Path, source: impl Into<redb::Error>) -> StoreError {

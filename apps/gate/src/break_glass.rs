@@ -1,6 +1,5 @@
 //! The record that an emergency override leaves on the machine where it was used.
 
-use std::fs::OpenOptions;
 use std::io::Write as _;
 use std::path::Path;
 
@@ -34,9 +33,10 @@ pub fn record(
     create_directory(directory)?;
     let path = directory.join(LOG);
     let append = || {
-        let mut file = OpenOptions::new().create(true).append(true).open(&path)?;
+        let mut file = quorate_files::options(quorate_files::Readers::Owner).append(true).open(&path)?;
         file.write_all(format!("{line}\n").as_bytes())?;
-        file.sync_all()
+        file.sync_all()?;
+        quorate_files::sync_parent(&path)
     };
     append().map_err(FileError::io("append to", &path))
 }

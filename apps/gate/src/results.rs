@@ -3,14 +3,14 @@
 //! Each allowed artifact has an empty file, whose modification time is that of the proof. Creating and removing a file needs no
 //! lock, so processes can share the directory. Files are not flushed: losing one only refuses more.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use quorate_client::Hash;
+use quorate_files::{Draft, Readers};
 
 /// A result is saved again, and the directory is pruned, at most this many times within the age limit.
 const RENEWALS: u32 = 32;
@@ -34,13 +34,13 @@ impl Results {
             return Ok(());
         }
         // The file gets its name only after its time, so that a crash cannot make a result look younger.
-        let draft = self.directory.join(format!("{artifact}.{}", std::process::id()));
-        let file = File::create(&draft).or_else(|_| {
-            fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.directory)?;
-            File::create(&draft)
+        let begin = || Draft::new(&self.path(artifact), Readers::Owner);
+        let draft = begin().or_else(|_| {
+            quorate_files::create_dir(&self.directory, Readers::Owner)?;
+            begin()
         })?;
-        file.set_modified(proven_at)?;
-        ignore_absence(fs::rename(draft, self.path(artifact)))
+        draft.file().set_modified(proven_at)?;
+        ignore_absence(draft.replace_unsynced())
     }
 
     pub(crate) fn forget(&self, artifact: Hash) -> io::Result<()> {

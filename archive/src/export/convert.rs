@@ -77,7 +77,7 @@ impl Archive {
         let index = serde_json::to_vec_pretty(&index);
         let index = index.map_err(|error| ArchiveError::file(making.join(INDEX), error))?;
         durable::write(&making.join(INDEX), &index)?;
-        durable::sync_dir(making)?;
+        durable::sync_tree(making)?;
         new.finish()
     }
 

@@ -1,7 +1,6 @@
 //! The file with the leaves of a ledger, which is the only one in an export that holds values. It can be encrypted, and its index with it.
 
 use std::{
-    fs::File,
     io::{self, BufRead, BufReader, BufWriter, Read as _, Write},
     path::{Path, PathBuf},
 };
@@ -11,6 +10,7 @@ use quorate_proto::v1::LogEntry;
 
 use super::format::{AGE, ENCRYPTED_LEAVES, LEAVES, LeafLine};
 use crate::{
+    durable,
     encryption::{Identities, Recipients},
     error::ArchiveError,
     storage::{Seekable, Storage},
@@ -107,25 +107,16 @@ pub(super) fn unreadable(path: &Path, error: std::io::Error) -> ArchiveError {
     }
 }
 
-/// Creates the file in a ledger's directory, has `fill` write its lines, and syncs it.
+/// Creates the file in a ledger's directory, and has `fill` write its lines. It is not synced.
 pub(super) fn create(
     directory: &Path,
     recipients: Option<&Recipients>,
     fill: impl FnOnce(&mut dyn Write, &Path) -> Result<(), ArchiveError>,
 ) -> Result<(), ArchiveError> {
     let path = directory.join(if recipients.is_some() { ENCRYPTED_LEAVES } else { LEAVES });
-    create_at(&path, recipients, |out| fill(out, &path))
-}
-
-/// The same for any file.
-pub(super) fn create_at(
-    path: &Path,
-    recipients: Option<&Recipients>,
-    fill: impl FnOnce(&mut dyn Write) -> Result<(), ArchiveError>,
-) -> Result<(), ArchiveError> {
-    let mut file = BufWriter::new(File::create(path).map_err(ArchiveError::io("create", path))?);
-    write_to(&mut file, recipients, path, fill)?;
-    file.flush().and_then(|()| file.get_ref().sync_all()).map_err(ArchiveError::io("write", path))
+    let mut file = BufWriter::new(durable::create(&path)?);
+    write_to(&mut file, recipients, &path, |out| fill(out, &path))?;
+    file.flush().map_err(ArchiveError::io("write", &path))
 }
 
 /// Has `fill` write to `out`, through encryption if there are recipients.

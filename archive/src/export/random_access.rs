@@ -26,6 +26,7 @@ use super::{
     verify::Export,
 };
 use crate::{
+    durable,
     encryption::Identities,
     error::ArchiveError,
     storage::{Seekable, Storage},
@@ -44,15 +45,15 @@ pub fn open_index(
 }
 
 impl Export {
-    /// Writes the offsets of a ledger's lines, and creates the empty file for its index. The export must be in a directory and
-    /// not be encrypted yet. The files are not synced.
+    /// Writes the offsets of a ledger's lines, and creates the empty file for its index. The export must be in a directory.
+    /// The files are neither encrypted nor synced.
     ///
     /// # Errors
     /// The disk failed.
     pub fn begin_index(&self, ledger: &LedgerName) -> Result<File, ArchiveError> {
         let (leaves, mut lines) = leaves_file::open(&*self.storage, ledger, &self.identities)?;
         let [offsets, index] = [OFFSETS, KEY_INDEX].map(|file| self.path(&format!("{ledger}/{file}")));
-        let mut out = BufWriter::new(File::create(&offsets).map_err(ArchiveError::io("create", &offsets))?);
+        let mut out = BufWriter::new(durable::create(&offsets)?);
         let mut line = Vec::new();
         let mut offset = 0_u64;
         while read_line(&mut lines, &mut line).map_err(|error| unreadable(&leaves, error))? > 0 {
@@ -61,7 +62,7 @@ impl Export {
             offset += line.len() as u64;
         }
         out.flush().map_err(ArchiveError::io("write", &offsets))?;
-        File::create(&index).map_err(ArchiveError::io("create", &index))
+        durable::create(&index)
     }
 
     /// Opens the index of a ledger, like [`open_index`].

@@ -1,13 +1,13 @@
 //! The tiles of an export (c2sp.org/tlog-tiles): hashes of all levels of a log, and its leaves.
 
-use std::{fs, path::PathBuf, sync::Arc};
+use std::{io::Write as _, path::PathBuf, sync::Arc};
 
 use quorate_core::{
     hash::{Hash, leaf_hash},
     tree::Frontier,
 };
 
-use crate::{error::ArchiveError, storage::Storage};
+use crate::{durable, error::ArchiveError, storage::Storage};
 
 /// Hashes in a full tile, and entries in a full bundle.
 const TILE: usize = 256;
@@ -91,9 +91,9 @@ impl Tiles {
             };
         }
         if let Some(folder) = path.parent() {
-            fs::create_dir_all(folder).map_err(ArchiveError::io("create", folder))?;
+            durable::create_dir(folder)?;
         }
-        fs::write(&path, bytes).map_err(ArchiveError::io("write", &path))
+        durable::create(&path)?.write_all(bytes).map_err(ArchiveError::io("write", &path))
     }
 }
 

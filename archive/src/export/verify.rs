@@ -102,21 +102,24 @@ impl Export {
         Self { held_keys: keys, ..self }
     }
 
-    /// Encrypts an export in a directory that is not encrypted yet, in place.
+    /// Encrypts an export in a directory to these recipients, in place. Its identities must open what is encrypted already.
     ///
     /// # Errors
     /// The disk failed.
     pub fn encrypt(&self, recipients: &Recipients) -> Result<(), ArchiveError> {
         for name in &self.ledgers {
-            for file in [LEAVES, OFFSETS, KEY_INDEX].map(|file| format!("{name}/{file}")) {
-                let Some(mut plain) = self.storage.open(&file)? else { continue };
-                let path = self.path(&format!("{file}{AGE}"));
-                leaves_file::create_at(&path, Some(recipients), |encrypted| {
-                    io::copy(&mut plain, encrypted).map(drop).map_err(ArchiveError::io("write", &path))
+            for file in [LEAVES, OFFSETS, KEY_INDEX] {
+                let opened = leaves_file::open_seekable(&*self.storage, name, file, &self.identities)?;
+                let Some((_, mut plain)) = opened else { continue };
+                let path = self.path(&format!("{name}/{file}{AGE}"));
+                durable::rewrite(&path, &mut |out| {
+                    leaves_file::write_to(out, Some(recipients), &path, |encrypted| {
+                        io::copy(&mut plain, encrypted).map(drop).map_err(ArchiveError::io("write", &path))
+                    })
                 })?;
-                durable::remove(&self.path(&file))?;
+                durable::remove(&self.path(&format!("{name}/{file}")))?;
             }
-            durable::sync_dir(&self.path(name.as_str()))?;
+            durable::sync(&self.path(name.as_str()))?;
         }
         Ok(())
     }

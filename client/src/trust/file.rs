@@ -14,19 +14,18 @@
 //! <directory>/….new                           being written
 //! ```
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::fs::{self, File};
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use quorate_core::checkpoint::Checkpoint;
 use quorate_core::hash::sha256;
 use quorate_core::note::SignedNote;
+use quorate_files::{Draft, Readers};
 
 use super::lock::{FileLock, retry_blocking};
 use super::store::{Attempt, Swap, TrustStore, is_of_ledger, may_replace};
 use crate::error::TrustError;
-use crate::random;
 
 /// First line of a file with a checkpoint.
 const HEADER: &str = "quorate-trust/v1";
@@ -56,7 +55,7 @@ impl FileTrust {
     /// [`TrustError::Io`].
     pub fn open(directory: impl Into<PathBuf>) -> Result<Self, TrustError> {
         let directory = directory.into();
-        let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(&directory);
+        let made = quorate_files::create_dir(&directory, Readers::Owner);
         made.map_err(|error| io_error("create directory", &directory, &error))?;
         Ok(Self { directory })
     }
@@ -102,17 +101,8 @@ impl FileTrust {
 
     /// Writes another file and renames it. If this process dies before, the old file is still complete.
     fn replace(&self, origin: &str, path: &Path, bytes: &[u8]) -> Result<(), TrustError> {
-        let new = self.path(origin, "new");
-        let write = || -> io::Result<()> {
-            let mut file =
-                OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&new)?;
-            file.write_all(bytes)?;
-            file.sync_all()
-        };
-        write().map_err(|error| io_error("write", &new, &error))?;
-        fs::rename(&new, path).map_err(|error| io_error("rename to", path, &error))?;
-        let synced = File::open(&self.directory).and_then(|directory| directory.sync_all());
-        synced.map_err(|error| io_error("sync directory", &self.directory, &error))
+        let write = || Draft::at(&self.path(origin, "new"), path, Readers::Owner)?.with(bytes)?.replace();
+        write().map_err(|error| io_error("write", path, &error))
     }
 }
 
@@ -219,11 +209,9 @@ impl TrustStore for FileTrust {
 
     /// Replaces the file without a lock, which a frozen process might hold: the last writer wins.
     fn store_routes(&self, cluster: &str, routes: &str) {
-        let new = self.path(cluster, &format!("routes-{}", random::below(u64::MAX)));
-        let written = fs::write(&new, routes).and_then(|()| fs::rename(&new, self.path(cluster, "routes")));
-        if written.is_err() {
-            fs::remove_file(&new).ok();
-        }
+        let path = self.path(cluster, "routes");
+        let write = || Draft::new(&path, Readers::Owner)?.with(routes.as_bytes())?.replace_unsynced();
+        write().ok();
     }
 }
 

@@ -3,8 +3,7 @@
 //! Contract: the lock is an exclusive `flock`, as in all earlier releases, so that they can share a directory. `flock` has no
 //! timeout, so the lock is polled, and the file is closed between attempts.
 
-use std::fs::{File, OpenOptions, TryLockError};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLockReadGuard};
 use std::time::Duration;
@@ -42,7 +41,7 @@ impl FileLock {
             reason: error.to_string(),
         };
         let no_fork = delay_forks();
-        let opened = OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(path);
+        let opened = quorate_files::options(quorate_files::Readers::Owner).open(path);
         let file = opened.map_err(|error| failed("open", error))?;
         match file.try_lock() {
             Ok(()) => Ok(Some(Self { file, _no_fork: no_fork })),

@@ -73,11 +73,17 @@ pub struct NodeConfig {
 }
 
 /// Settings of `/metrics`, which anyone who reaches the HTTP port can read.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Metrics {
-    /// Combines all ledgers that are not public under one label.
+    /// Leaves out the names and sizes of the ledgers that are not public, and the names of principals.
     pub hide_private_ledgers: bool,
+}
+
+impl Default for Metrics {
+    fn default() -> Self {
+        Self { hide_private_ledgers: true }
+    }
 }
 
 impl Metrics {

@@ -6,12 +6,12 @@
 //! repairs it. The folder of a node that does not trust this authority is not changed.
 
 use std::{
-    fs,
     path::{Path, PathBuf},
     time::Duration,
 };
 
 use quorate_core::position::{Micros, NodeId};
+use quorate_files::{Draft, Readers};
 use quorate_net::tls::{
     Authority, AuthorityError, Credentials, Issued, PeerIdentity, ServerTls, TlsError,
     files::{self, FileError},
@@ -192,8 +192,8 @@ impl Renewal<'_> {
             if files.usable_until().is_some() {
                 let secret = files::read_secret(&key)?;
                 set_previous_aside(folder)?;
-                replace(&folder.join(PREVIOUS_KEY), |path| files::write_secret(path, &secret))?;
-                replace(&folder.join(PREVIOUS_CERTIFICATE), |path| files::write_public(path, &pem))?;
+                replace(&folder.join(PREVIOUS_KEY), &secret, Readers::Owner)?;
+                replace(&folder.join(PREVIOUS_CERTIFICATE), &pem, Readers::Everyone)?;
             }
             Ok(self.authority.issue_operator(cluster, self.now)?)
         })
@@ -230,8 +230,8 @@ impl Files<'_> {
             return Ok(renewed);
         }
         let issued = issue()?;
-        replace(self.key, |path| files::write_secret(path, issued.key.as_bytes()))?;
-        replace(self.at, |path| files::write_public(path, issued.certificate.as_bytes()))?;
+        replace(self.key, issued.key.as_bytes(), Readers::Owner)?;
+        replace(self.at, issued.certificate.as_bytes(), Readers::Everyone)?;
         (renewed.renewed, renewed.ends) = (true, self.usable_until());
         Ok(renewed)
     }
@@ -252,27 +252,16 @@ fn set_previous_aside(folder: &Path) -> Result<(), RenewError> {
     for (name, extension) in [(PREVIOUS_CERTIFICATE, "crt"), (PREVIOUS_KEY, "key")] {
         let path = folder.join(name);
         if path.exists() {
-            fs::rename(&path, stem.with_extension(extension))
+            quorate_files::rename(&path, &stem.with_extension(extension))
                 .map_err(|source| RenewError::Replace { path, source })?;
         }
     }
     Ok(())
 }
 
-/// Replaces a file by rename: at any moment either the old or the new one is there.
-fn replace(path: &Path, write: impl FnOnce(&Path) -> Result<(), FileError>) -> Result<(), RenewError> {
-    let failed = |source| RenewError::Replace { path: path.to_owned(), source };
-    let mut name = path.file_name().unwrap_or_default().to_owned();
-    name.push(".new");
-    let new = path.with_file_name(name);
-    match fs::remove_file(&new) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(failed(error)),
-        _ => {}
-    }
-    write(&new)?;
-    fs::rename(&new, path).map_err(failed)?;
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    fs::File::open(folder).and_then(|folder| folder.sync_all()).map_err(failed)
+fn replace(path: &Path, bytes: &[u8], readers: Readers) -> Result<(), RenewError> {
+    let write = || Draft::at(&path.with_added_extension("new"), path, readers)?.with(bytes)?.replace();
+    write().map_err(|source| RenewError::Replace { path: path.to_owned(), source })
 }
 
 /// Whether the node's authorities include this one.

@@ -59,6 +59,12 @@ pub fn is_protected(key: &[u8]) -> bool {
     ALL.iter().any(|family| family.erasure != Routine && family.reserves(key))
 }
 
+/// Whether a verdict on an artifact can depend on this key.
+pub fn is_about_artifacts(key: &[u8]) -> bool {
+    [RECORD, DIGEST_ALIAS, SBOM, ATTESTATION, ATTESTATION_DOCUMENT].iter().any(|family| family.reserves(key))
+        || key.starts_with(b"_privileged/notary/")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -80,6 +86,16 @@ mod tests {
         for key in ["_id", "_mine/a", "notary", "sboms/a", "events/default/1", &format!("person/{digest}")] {
             assert!(!is_protected(key.as_bytes()), "{key}");
         }
+    }
+
+    #[test]
+    fn the_keys_about_artifacts_are_those_of_the_notary_and_of_attestations() {
+        for family in ALL {
+            let expected = family.owner == "notary" || family.prefix.starts_with("attestation");
+            let key = format!("{}{}", family.prefix, "ab".repeat(32));
+            assert_eq!(is_about_artifacts(key.as_bytes()), expected, "{key}");
+        }
+        assert!(!is_about_artifacts(b"person/1"));
     }
 
     #[test]

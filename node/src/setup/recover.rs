@@ -430,7 +430,7 @@ fn reasons(candidates: &[Candidate<'_>], best: &Candidate<'_>) -> Vec<String> {
 
 /// Copies a directory of plain files and directories.
 fn copy_tree(from: &Path, to: &Path) -> Result<(), ContinueError> {
-    fs::create_dir(to).map_err(io("create", to))?;
+    files::create_private_dir(to)?;
     for entry in fs::read_dir(from).map_err(io("list", from))? {
         let entry = entry.map_err(io("list", from))?;
         if entry.file_name() == "lost+found" {

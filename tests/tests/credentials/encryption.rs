@@ -51,8 +51,11 @@ fn an_encrypted_backup_hides_keys_and_values_loses_erased_ones_and_restores() {
     assert_eq!((&last["action"], &last["details"]["encrypted"]), (&json!("backup"), &json!(true)));
 
     ok(&shell, &format!("backup export backup --out export --identity one.key {recipients}"));
-    ok(&shell, &format!("backup import export --to imported --identity two.key {recipients}"));
-    ok(&shell, "backup verify imported --identity one.key");
+    // Without recipients, the result is encrypted to the key that opened the source.
+    ok(&shell, "backup import export --to imported --identity two.key");
+    ok(&shell, "backup export imported --out again --identity two.key");
+    says(&shell, "backup verify imported --identity one.key", 2, "none of the given identities");
+    ok(&shell, "backup export imported --out plain --identity two.key --unencrypted");
     ok(&shell, "ledger freeze default");
     ok(&shell, &format!("ledger archive default --to archived {recipients}"));
     assert!(
@@ -66,7 +69,20 @@ fn an_encrypted_backup_hides_keys_and_values_loses_erased_ones_and_restores() {
     // Exports hold bytes in base64, so the second pattern is the start of a value.
     let in_the_clear = "-e secret- -e c2VjcmV0";
     sh(&shell, &format!("age -d -i one.key export/default/leaves.jsonl.age | grep {in_the_clear}"));
-    assert_eq!(sh(&shell, &format!("! grep -rla {in_the_clear} backup export imported archived")), "");
+    assert_eq!(sh(&shell, &format!("! grep -rla {in_the_clear} backup export imported again archived")), "");
+    sh(&shell, &format!("grep {in_the_clear} plain/default/leaves.jsonl"));
+
+    let without_policy = "unset QUORATE_POLICY; quorate";
+    for command in [
+        "backup verify backup",
+        "backup export backup --out unchecked",
+        "backup restore backup --out unchecked --node 1=127.0.0.1",
+        "ledger verify archived",
+    ] {
+        let ran = shell.script(&format!("cd cluster; {without_policy} {command} --identity one.key"));
+        assert!(ran.code == 2 && ran.stderr.contains("no trust policy was given"), "{command}: {ran:?}");
+    }
+    sh(&shell, &format!("{without_policy} backup verify backup --identity one.key --trust-embedded-policy"));
 
     let restored = restore(&cluster, &["--identity", "two.key"]);
     assert_eq!(ok(&operator(&restored), "get secret-key-2 --raw").stdout, "secret-value-2");

@@ -9,7 +9,7 @@ use crate::access::done;
 
 #[test]
 fn anyone_reads_a_public_ledger_and_nobody_learns_the_name_of_a_private_one() {
-    let cluster = node_with(|config| config + "\n[metrics]\nhide_private_ledgers = true\n");
+    let cluster = node_with(|config| config);
     let (operator, public) = (operator(&cluster), machine(&cluster, "public"));
     for command in [
         "ledger create packages",
@@ -57,5 +57,9 @@ fn anyone_reads_a_public_ledger_and_nobody_learns_the_name_of_a_private_one() {
         !metrics.contains("merger") && metrics.contains(r#"quorate_ledger_size{ledger="packages"}"#),
         "{metrics}"
     );
-    assert!(http::metric(cluster.nodes[&1].http, r#"quorate_ledger_size{ledger="_private"}"#) >= Some(4));
+    let private = |series: &str| metrics.matches(&format!("{series}{{ledger=\"_private-")).count();
+    assert_eq!([private("_size"), private("_leaves"), private("quorate_certification_lag_seconds")], [0, 0, 2]);
+    ok(&operator, "access revoke anonymous --role reader --ledger packages");
+    let metrics = String::from_utf8(http::get(cluster.nodes[&1].http, "/metrics").unwrap().body).unwrap();
+    assert!(!metrics.contains("packages"), "{metrics}");
 }

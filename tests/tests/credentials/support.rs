@@ -36,7 +36,7 @@ pub(crate) fn restore(cluster: &Cluster, options: &[&str]) -> Cluster {
     let mut restored = Cluster::made_by(1, |out| {
         let mut restore = Command::new(binary());
         restore
-            .args(["backup", "restore", "backup"])
+            .args(["backup", "restore", "backup", "--policy", &cluster.policies()])
             .args(options)
             .arg("--out")
             .arg(out)

@@ -96,11 +96,12 @@ pub(super) async fn open_without_erased(
     client: &Client,
     directory: &Path,
     ledger: &str,
+    (identities, recipients): (quorate_archive::Identities, Option<&Recipients>),
 ) -> Result<Export, BackupError> {
-    let export = Export::open(directory)?;
+    let export = Export::open(directory)?.decrypt_with(identities);
     let ledger = LedgerName::new(ledger)?;
     let erasures = erasures_of(client, &ledger).await?;
-    if let Removal::NotWritable(error) = remove_erased(client, &export, &ledger, &erasures, None).await? {
+    if let Removal::NotWritable(error) = remove_erased(client, &export, &ledger, &erasures, recipients).await? {
         return Err(error.into());
     }
     // In an object store, a copy of the lock file would look like another writer's lock.

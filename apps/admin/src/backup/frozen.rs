@@ -1,7 +1,8 @@
 //! Archives a frozen ledger.
 //!
 //! The archive is made beside its directory, verified there from the files alone, and then renamed: so the directory is
-//! complete or missing. **If we crash** before the rename, `DIR.unfinished` is left, and the next run continues with it.
+//! complete or missing. **If we crash** before the rename, `DIR.unfinished` is left, and the next run continues with it,
+//! unless the archive is to be encrypted: its values are then staged under a key that dies with the process.
 
 use std::fs;
 use std::io::{self, BufWriter};
@@ -10,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_archive::{
-    Archive, ArchiveError, Export, Folder, FrozenLedger, NewDirectory, Recipients, STATEMENT, Storage,
+    Archive, ArchiveError, Export, Folder, FrozenLedger, Identities, NewDirectory, Recipients, STATEMENT, Storage,
     Upload, Writer, first_in, work_for,
 };
 use quorate_client::files::FileError;
@@ -26,7 +27,7 @@ pub(super) const CHECKPOINT_WITHIN: Duration = Duration::from_secs(30);
 
 /// Exports a frozen ledger and `_system` to the directory `to`, which must be empty or missing, and verifies the result.
 ///
-/// With `recipients`, the result is encrypted after it was verified. File operations and verification block the calling thread.
+/// With `recipients`, no value is on the disk in the clear at any time. File operations and verification block the calling thread.
 pub async fn archive_ledger(
     client: &Client,
     name: &str,
@@ -79,8 +80,12 @@ async fn verified_export(
     if let Some(location) = before.archive {
         return Err(BackupError::Dropped { ledger: before.name, location });
     }
-    let export = export(client, &before, work, progress).await?;
-    let opened = Box::pin(open_without_erased(client, &export, name)).await?.spill_to(work);
+    // The result is verified before it is encrypted to the recipients, whose secret keys are not here.
+    let identities = recipients.map(|_| Identities::ephemeral()).unwrap_or_default();
+    let staging = identities.recipients().ok();
+    let export = export(client, &before, work, (&identities, staging.as_ref()), progress).await?;
+    let opened = Box::pin(open_without_erased(client, &export, name, (identities, staging.as_ref()))).await?;
+    let opened = opened.spill_to(work);
     let frozen = verify_and_index(&opened, &LedgerName::new(name)?, work)?;
     opened.state(&frozen)?;
     // Nobody thawed it while it was copied, so nothing is missing.
@@ -125,14 +130,17 @@ async fn export(
     client: &Client,
     ledger: &LedgerInfo,
     work: &Path,
+    (identities, staging): (&Identities, Option<&Recipients>),
     progress: &mut impl FnMut(Progress),
 ) -> Result<PathBuf, BackupError> {
     let (segments, export) = (work.join("segments"), work.join("export"));
-    if export.exists() {
-        fs::remove_dir_all(&export).map_err(FileError::io("remove", &export))?;
+    let was_encrypted = Archive::open(&segments).is_ok_and(|earlier| earlier.is_encrypted());
+    let leftover = if staging.is_some() || was_encrypted { work } else { &export };
+    if leftover.exists() {
+        fs::remove_dir_all(leftover).map_err(FileError::io("remove", leftover))?;
     }
     let name = LedgerName::new(&ledger.name)?;
-    let mut writer = Writer::open(&segments, client.cluster())?;
+    let mut writer = Writer::open_for(Arc::new(Folder::new(&segments)), client.cluster(), staging.cloned())?;
     if let Ok(epochs) = client.membership_file().await?.to_bytes() {
         writer.keep_epochs(epochs);
     }
@@ -140,7 +148,7 @@ async fn export(
     let whole = CheckpointOptions::at_size(ledger.size.unwrap_or_default()).wait(CHECKPOINT_WITHIN);
     let own = copy_ledger(client, &mut writer, &name, Some(whole), progress).await?;
     writer.publish(&joined_policy(&system, &[own])?)?;
-    Archive::open(&segments)?.export(&export, |_| {})?;
+    Archive::open(&segments)?.decrypt_with(identities.clone())?.export_for(&export, staging, |_| {})?;
     Ok(export)
 }
 

@@ -3,14 +3,11 @@
 //! Only the recovery key can replace itself, so it must be durable before a cluster learns of it. The key is written atomically and
 //! is never overwritten. After a crash, the next run uses the same key and writes the certificate if it is missing.
 
-use std::fs::File;
-use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use quorate_client::ApiKey;
-use quorate_client::files::{FileError, create_directory, read_list, read_text, write_atomically};
+use quorate_client::files::{FileError, create_directory, publish, read_list, read_text, write_secret};
 use rcgen::{CertificateParams, DnType, KeyPair, PublicKeyData as _};
-use tempfile::NamedTempFile;
 
 use super::error::HardenError;
 use crate::access::ClientKey;
@@ -51,7 +48,7 @@ impl RecoveryFiles {
         if certified.is_none() && !self.key.exists() {
             create_directory(&self.directory)?;
             let (_, secret) = ApiKey::generate()?.to_pem()?;
-            self.write_key(secret.as_bytes()).map_err(FileError::io("write", &self.key))?;
+            write_secret(&self.key, secret.as_bytes())?;
         }
         let pair = KeyPair::from_pem(&read_text(&self.key)?).map_err(|error| unusable(&self.key, error))?;
         let public_key = pair.subject_public_key_info();
@@ -62,38 +59,13 @@ impl RecoveryFiles {
                 let mut params = CertificateParams::default();
                 params.distinguished_name.push(DnType::CommonName, "Quorate recovery key");
                 let certificate = params.self_signed(&pair).map_err(|error| unusable(&self.key, error))?;
-                write_atomically(&self.certificate, certificate.pem().as_bytes())?;
+                publish(&self.certificate, certificate.pem().as_bytes())?;
             }
         }
-        self.sync_directories().map_err(FileError::io("sync", &self.directory))?;
+        // An interrupted run may have created any of the directories without syncing it.
+        let sync = || self.directory.canonicalize()?.ancestors().try_for_each(quorate_files::sync);
+        sync().map_err(FileError::io("sync", &self.directory))?;
         Ok(public_key)
-    }
-
-    /// Temporary files are readable only by their owner.
-    fn write_key(&self, pem: &[u8]) -> io::Result<()> {
-        let mut file = NamedTempFile::new_in(&self.directory)?;
-        file.write_all(pem)?;
-        file.as_file().sync_all()?;
-        file.persist_noclobber(&self.key)?;
-        Ok(())
-    }
-
-    /// Any ancestor may have been created by this run or an interrupted one, but not one that cannot be opened or synced at all.
-    fn sync_directories(&self) -> io::Result<()> {
-        for directory in self.directory.canonicalize()?.ancestors() {
-            match File::open(directory).and_then(|directory| directory.sync_all()) {
-                Err(error)
-                    if matches!(
-                        error.kind(),
-                        io::ErrorKind::PermissionDenied | io::ErrorKind::InvalidInput
-                    ) =>
-                {
-                    break;
-                }
-                synced => synced?,
-            }
-        }
-        Ok(())
     }
 }
 

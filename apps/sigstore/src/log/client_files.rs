@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_client::files::{create_directory, read_text, write_atomically};
+use quorate_client::files::{create_public_directory, read_text, publish};
 use serde_json::{Value, json};
 
 use super::descriptor::Descriptor;
@@ -72,9 +72,9 @@ impl ClientFiles {
             "operator": current.key.name(),
         }]);
         self.config["rekorTlogConfig"] = json!({"selector": "ANY"});
-        create_directory(directory)?;
+        create_public_directory(directory)?;
         for (name, document) in [(TRUSTED_ROOT, self.root), (SIGNING_CONFIG, self.config)] {
-            write_atomically(&directory.join(name), format!("{document:#}\n").as_bytes())?;
+            publish(&directory.join(name), format!("{document:#}\n").as_bytes())?;
         }
         Ok(())
     }

@@ -49,8 +49,7 @@ impl Rotation {
     pub async fn run(&self, client: &Client, ledger: &str) -> Result<Rotated, Error> {
         create_directory(&self.directory)?;
         // With two rotations at a time, the earlier key could replace the later one.
-        let directory = lock(&self.directory)?;
-        let sync = || directory.sync_all().map_err(FileError::io("sync", &self.directory));
+        let _lock = lock(&self.directory)?;
         let files =
             ClientFiles::read(&self.directory, self.trusted_root.as_ref(), self.signing_config.as_ref())?;
         let mut log = Log::open(client.ledger(ledger)).await?;
@@ -69,7 +68,6 @@ impl Rotation {
             let next = Descriptor::new(&url, &public_key(&pem)?)?;
             let saved = self.key_file(next.key.public_key(), "new");
             write_secret(&saved, pem.as_bytes())?;
-            sync()?;
             log.start_successor(&next).await.inspect_err(|error| {
                 if is_refusal(error) {
                     fs::remove_file(&saved).ok();
@@ -83,11 +81,10 @@ impl Rotation {
         let kept_key =
             previous.filter(|key| is_kept || !log.opened.has_key(key)).map(|key| self.key_file(&key, "old"));
         if let Some(kept) = &kept_key {
-            fs::rename(&installed, kept).map_err(FileError::io("move", &installed))?;
+            quorate_files::rename(&installed, kept).map_err(FileError::io("move", &installed))?;
         }
         let saved = self.key_file(log.descriptor().key.public_key(), "new");
-        fs::rename(saved, &installed).map_err(FileError::io("replace", &installed))?;
-        sync()?;
+        quorate_files::rename(&saved, &installed).map_err(FileError::io("replace", &installed))?;
         Ok(Rotated { log, was_resumed, kept_key })
     }
 

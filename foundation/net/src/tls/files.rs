@@ -2,17 +2,18 @@
 //!
 //! Contract: a secret is written once, to a new file that only its owner can ever read, and is on disk (file and
 //! directory synced) when the call returns. A secret that others on the machine can read is refused: whoever copied it
-//! could act as this node. The umask has no influence. Keys and certificates are text, and read as it was written, whatever
+//! could act as this node. Keys and certificates are text, and read as it was written, whatever
 //! an editor made of it.
 
 use std::{
-    fs::{self, DirBuilder, File, OpenOptions},
-    io::{self, Read, Write},
-    os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt},
+    fs::{self, File},
+    io::{self, Read},
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
 
 use quorate_core::text;
+use quorate_files::Readers;
 use zeroize::Zeroizing;
 
 /// Permission bits of group and others.
@@ -28,7 +29,7 @@ const MAX_FILE_LEN: u64 = 1 << 20;
 /// # Errors
 /// [`FileError::Io`], or [`FileError::OpenDirectory`] if it exists and others may enter it.
 pub fn create_private_dir(path: &Path) -> Result<(), FileError> {
-    let made = DirBuilder::new().mode(0o700).recursive(true).create(path);
+    let made = quorate_files::create_dir(path, Readers::Owner);
     made.map_err(|source| FileError::io("create the directory", path, source))?;
     check_private_dir(path)
 }
@@ -54,30 +55,15 @@ pub fn check_private_dir(path: &Path) -> Result<(), FileError> {
 /// # Errors
 /// [`FileError::Io`]; in particular if the file exists, since a key is never overwritten.
 pub fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
-    write_new(path, bytes, 0o600)
+    quorate_files::create(path, bytes, Readers::Owner).map_err(|source| FileError::io("write", path, source))
 }
 
-/// Writes something public, such as a certificate, to a new file with mode 0644 and syncs it.
+/// Writes something public, such as a certificate, to a new file and syncs it.
 ///
 /// # Errors
 /// [`FileError::Io`]; in particular if the file exists.
 pub fn write_public(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
-    write_new(path, bytes, 0o644)
-}
-
-fn write_new(path: &Path, bytes: &[u8], mode: u32) -> Result<(), FileError> {
-    let write = || -> io::Result<()> {
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?;
-        file.set_permissions(fs::Permissions::from_mode(mode))?;
-        file.write_all(bytes)?;
-        file.sync_all()?;
-        // Without this the name itself may be gone after a power cut.
-        match path.parent().filter(|parent| !parent.as_os_str().is_empty()) {
-            Some(parent) => File::open(parent)?.sync_all(),
-            None => Ok(()),
-        }
-    };
-    write().map_err(|source| FileError::io("write", path, source))
+    quorate_files::create(path, bytes, Readers::Everyone).map_err(|source| FileError::io("write", path, source))
 }
 
 /// Reads a secret. The permissions checked are those of the open file, so nobody can swap it in between.
