@@ -42,8 +42,8 @@ func issueKey(t *testing.T, c *testcluster.Cluster, args ...string) []byte {
 
 func useKeyFile(t *testing.T, key []byte) (path string) {
 	path = writeFile(t, "key", key)
-	t.Setenv("QUORATE_CERT", "")
-	t.Setenv("QUORATE_CERT_KEY", "")
+	unsetenv(t, "QUORATE_CERT")
+	unsetenv(t, "QUORATE_CERT_KEY")
 	t.Setenv("QUORATE_API_KEY_FILE", path)
 	return path
 }

@@ -52,6 +52,12 @@ func asUTF16(text []byte) []byte {
 	return file
 }
 
+// unsetenv removes a variable until the test ends.
+func unsetenv(t *testing.T, name string) {
+	t.Setenv(name, "")
+	ok(t, os.Unsetenv(name))
+}
+
 func TestIdentityPrecedence(t *testing.T) {
 	c := testcluster.Shared.With(t)
 	suffix, keys := "-"+filepath.Base(filepath.Dir(t.TempDir())), map[string][]byte{}
@@ -69,7 +75,6 @@ func TestIdentityPrecedence(t *testing.T) {
 	login := c.Command(testcluster.Binary(), "login", "--api-key-file", writeFile(t, "key", keys["login"]))
 	login.Env = os.Environ()
 	testcluster.Output(t, login)
-	t.Setenv("QUORATE_API_KEY", " ")
 	equal(t, must(author(t, quorate.WithSavedContext("prod"))).or(t), "login"+suffix)
 
 	// The login belongs to the context's cluster, and is not presented to another one.
@@ -81,14 +86,23 @@ func TestIdentityPrecedence(t *testing.T) {
 		must(author(t)).or(t)
 	})
 
+	t.Setenv("QUORATE_API_KEY", " ")
+	if _, err := author(t); err == nil || !strings.Contains(err.Error(), "QUORATE_API_KEY is set, but empty") {
+		t.Fatalf("a blank key fell back to the saved login: %v", err)
+	}
 	t.Setenv("QUORATE_API_KEY", string(keys["variable"]))
 	equal(t, must(author(t)).or(t), "variable"+suffix)
+	unsetenv(t, "QUORATE_API_KEY")
 	t.Setenv("QUORATE_API_KEY_FILE", writeFile(t, "key", asUTF16(keys["file"])))
 	equal(t, must(author(t)).or(t), "file"+suffix)
 	t.Setenv("QUORATE_CERT", c.Path("operator/operator.crt"))
 	t.Setenv("QUORATE_CERT_KEY", c.Path("operator/operator.key"))
-	equal(t, must(author(t)).or(t), "operator")
+	if _, err := author(t); err == nil || !strings.Contains(err.Error(), "each says who is calling") {
+		t.Fatalf("one of two identities was chosen: %v", err)
+	}
 	equal(t, must(author(t, quorate.WithAPIKey(string(keys["option"])))).or(t), "option"+suffix)
+	unsetenv(t, "QUORATE_API_KEY_FILE")
+	equal(t, must(author(t)).or(t), "operator")
 }
 
 func TestSettingsAsPeopleSaveThem(t *testing.T) {
@@ -101,7 +115,7 @@ func TestSettingsAsPeopleSaveThem(t *testing.T) {
 	t.Setenv("QUORATE_CACERT", saved(c.Path("client/authority.crt")))
 	t.Setenv("QUORATE_CERT", saved(c.Path("operator/operator.crt")))
 	t.Setenv("QUORATE_CERT_KEY", saved(c.Path("operator/operator.key")))
-	t.Setenv("QUORATE_LEDGER", "")
+	t.Setenv("QUORATE_TIMEOUT", "")
 	t.Setenv("HOME", os.DevNull)
 	var log bytes.Buffer
 	must(author(t, quorate.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))).or(t)
@@ -127,12 +141,12 @@ func TestInvalidSettings(t *testing.T) {
 	c := testcluster.Shared.With(t)
 	savedContext(t, c)
 	for _, test := range [][3]string{
-		{"QUORATE_POLICY", "", "QUORATE_POLICY is empty"},
+		{"QUORATE_POLICY", "", "QUORATE_POLICY is set, but empty"},
 		{"QUORATE_POLICY", ",", "reading the policy"},
 		{"QUORATE_POLICY", c.Path("client/authority.crt"), "trust policy: line 1"},
-		{"QUORATE_TRUST_DIR", " ", "QUORATE_TRUST_DIR is empty"},
+		{"QUORATE_TRUST_DIR", " ", "QUORATE_TRUST_DIR is set, but empty"},
 		{"QUORATE_TRUST_DIR", os.DevNull, "trust store"},
-		{"QUORATE_KNOWN_ONLY", "", "QUORATE_KNOWN_ONLY is empty"},
+		{"QUORATE_KNOWN_ONLY", "", "QUORATE_KNOWN_ONLY is set, but empty"},
 		{"QUORATE_KNOWN_ONLY", "yes", "true or false"},
 		{"QUORATE_KNOWN_ONLY", "true", "only known ledgers"},
 		{"QUORATE_TIMEOUT", "10", "must be a duration"},
@@ -144,6 +158,7 @@ func TestInvalidSettings(t *testing.T) {
 		{"QUORATE_CACERT", c.Path("client/default.policy"), "no PEM certificate"},
 		{"QUORATE_CERT", c.Path("client/client.crt"), "needs both"},
 		{"QUORATE_API_KEY", "quorate_key_" + strings.Repeat("0", 72), "checksum"},
+		{"QUORATE_LEDGER", "", "QUORATE_LEDGER is set, but empty"},
 		{"QUORATE_LEDGER", "Builds", "not a ledger name"},
 	} {
 		t.Run(test[0], func(t *testing.T) {

@@ -50,7 +50,10 @@ build_arguments() {
 run() {
   build_arguments
   find_quorate
+  # An input that the workflow omits is an empty variable here.
+  [ -n "$QUORATE_LEDGER" ] || unset QUORATE_LEDGER
   if [ -z "$QUORATE_API_KEY" ]; then
+    unset QUORATE_API_KEY
     [ -n "${ACTIONS_ID_TOKEN_REQUEST_URL:-}" ] || fail "the job needs 'permissions: id-token: write', or the input api-key"
     # A gate goes on without a login, so that report mode and break-glass work while the cluster is down. It then fails closed.
     "$quorate" login --quiet </dev/null || [ "$INPUT_COMMAND" = gate ]

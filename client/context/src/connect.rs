@@ -27,6 +27,9 @@ impl Context {
     /// not read from the environment. Set them on the builder. The trust store must be writable, because there is no way to
     /// show a warning here; [`Context::trust`] also opens a read-only one.
     pub fn builder(&self) -> Result<ClientBuilder, ContextError> {
+        if self.api_key_file.is_none() && self.cert.is_none() {
+            crate::variables::check_identity()?;
+        }
         let builder = identify(self.anonymous_builder()?, self, |_, _| {})?;
         Ok(builder.evidence_dir(self.evidence_dir()?.path()).trust(Trust::named(&self.trust_path()?)?.store))
     }

@@ -198,7 +198,7 @@ impl Contexts {
         let text = toml::to_string(self).map_err(ContextError::Encode)?;
         let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
         files::create_directory(folder.unwrap_or(Path::new(".")))?;
-        Ok(files::write_atomically(path, text.as_bytes())?)
+        Ok(files::publish(path, text.as_bytes())?)
     }
 
     /// The context with this name, or the default one; `None` if no name is given and there is no default.

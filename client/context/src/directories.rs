@@ -34,6 +34,11 @@ pub fn default_copies_dir() -> Result<PathBuf, ContextError> {
     Ok(user_directory(UserDirectory::Copies, ".cache")?.join("quorate/sql"))
 }
 
+/// The default directory of `quorate impact` and the other searches for artifacts: `quorate/artifacts` in the same place.
+pub fn default_artifacts_dir() -> Result<PathBuf, ContextError> {
+    Ok(user_directory(UserDirectory::Copies, ".cache")?.join("quorate/artifacts"))
+}
+
 fn user_directory(which: UserDirectory, below_home: &str) -> Result<PathBuf, ContextError> {
     base_directory(variable(which.variable()), variable("HOME"), below_home)
         .ok_or(ContextError::NoHome(which))

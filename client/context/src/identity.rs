@@ -114,9 +114,9 @@ pub fn keep(key: &ApiKey, contexts: &Path) -> Result<PathBuf, ContextError> {
     Ok(path)
 }
 
-/// The API key in `QUORATE_API_KEY`. An empty variable counts as unset: so CI systems give a secret that does not exist.
+/// The API key in `QUORATE_API_KEY`, unless it is empty. [`variables::check_identity`] decides whether it may be.
 pub(crate) fn api_key_variable() -> Option<Zeroizing<String>> {
-    variables::API_KEY.read().ok()??.into_string().ok().map(Zeroizing::new)
+    Some(Zeroizing::new(variables::API_KEY.read().ok()??.to_string_lossy().into_owned()))
 }
 
 pub(crate) fn write_key(key: &ApiKey, path: &Path) -> Result<(), FileError> {

@@ -7,7 +7,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use quorate_client::files::{FileError, write_atomically};
+use quorate_client::files::{FileError, publish};
 use quorate_client::{ClusterOrigin, MembershipFile, MembershipFileError, Policy, Signers, UnknownSigners};
 use quorate_core::epochs::membership_file_name;
 use quorate_core::name::Origin;
@@ -120,7 +120,7 @@ pub fn save(
     file.update(new);
     let after = file.to_bytes().map_err(|error| SaveError::TooLarge(path.clone(), error))?;
     if before.as_ref() != Some(&after) {
-        write_atomically(&path, &after)?;
+        publish(&path, &after)?;
     }
     Ok((path, file))
 }

@@ -54,6 +54,7 @@ impl Overrides {
     }
 
     fn from_variables(value_of: impl Fn(&str) -> Option<OsString>) -> Result<Self, ContextError> {
+        variables::check_identity_in(&value_of)?;
         let read = |variable: Variable| variable.interpret(value_of(variable.name));
         let text =
             |variable| read(variable).map(|value| value.map(|value| value.to_string_lossy().into_owned()));
@@ -77,9 +78,9 @@ impl Overrides {
     pub fn resolve(&self) -> Result<(Context, Option<String>), ContextError> {
         let contexts = match contexts_file() {
             Ok(path) => Contexts::load(&path)?,
-            Err(error) if self.context.is_some() => return Err(error),
             // Without a home there are no contexts, but everything can be given.
-            Err(_) => Contexts::default(),
+            Err(ContextError::NoHome(_)) if self.context.is_none() => Contexts::default(),
+            Err(error) => return Err(error),
         };
         let (base, name) = self.base(&contexts)?;
         Ok((self.over(base), name))
@@ -127,8 +128,8 @@ impl Overrides {
         self.cert.is_some() || self.cert_key.is_some()
     }
 
-    /// The context, without what it says about who is calling if flags or variables say it. A certificate goes before an API
-    /// key, so that one command can be an operator's where a variable holds the key of a build machine.
+    /// The context, without what it says about who is calling if flags or variables say it. A certificate in a flag goes before an
+    /// API key, so that one command can be an operator's where a variable holds the key of a build machine.
     fn without_other_identity(&self, base: Context) -> Context {
         if self.has_certificate() {
             return Context { api_key_file: None, ..base };
@@ -167,8 +168,22 @@ mod tests {
         assert_eq!(with("QUORATE_POLICY", "a.policy, b.policy,"), Context { policy, ..saved.clone() });
         assert_eq!(with("QUORATE_ENDPOINTS", "b:1, c:1").endpoints, ["b:1", "c:1"]);
         assert_eq!(with("QUORATE_LEDGER", "default").ledger_name(), "default");
-        for empty in ["QUORATE_LEDGER", "QUORATE_ENDPOINTS", "QUORATE_CACERT", "QUORATE_CERT"] {
-            assert_eq!(with(empty, ""), saved, "{empty}");
+        assert_eq!(with("QUORATE_CACERT", ""), saved);
+    }
+
+    #[test]
+    fn the_variables_must_name_one_caller_or_none() {
+        let with = |set: &[(&str, &str)]| {
+            let value_of = |name: &str| set.iter().find(|it| name.strip_prefix("QUORATE_") == Some(it.0));
+            Overrides::from_variables(|name| value_of(name).map(|it| it.1.into())).map_err(|it| it.to_string())
+        };
+        for name in ["API_KEY", "API_KEY_FILE", "CERT", "CERT_KEY"] {
+            assert!(with(&[(name, " ")]).unwrap_err().starts_with(&format!("QUORATE_{name} is set, but empty")));
+        }
+        with(&[("CERT", "a.crt"), ("CERT_KEY", "a.key")]).unwrap();
+        with(&[("API_KEY", ""), ("CERT", "a.crt"), ("CERT_KEY", "a.key")]).unwrap_err();
+        for other in ["API_KEY_FILE", "CERT"] {
+            assert!(with(&[("API_KEY", "a"), (other, "b")]).unwrap_err().contains("each says who is calling"));
         }
     }
 }

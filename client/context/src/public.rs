@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use quorate_client::files::{FileError, create_directory, read_text, write_atomically};
+use quorate_client::files::{FileError, create_directory, read_text, publish};
 use quorate_client::{Hash, Policy};
 use quorate_core::name::{LedgerName, Origin};
 use quorate_core::policy::PolicyFileError;
@@ -70,8 +70,8 @@ impl PublicLedger {
         let (policy_file, cacert) =
             (directory.join(format!("{ledger}.policy")), directory.join("authority.crt"));
         create_directory(directory)?;
-        write_atomically(&policy_file, &policy.to_bytes())?;
-        write_atomically(&cacert, self.cacert.as_bytes())?;
+        publish(&policy_file, &policy.to_bytes())?;
+        publish(&cacert, self.cacert.as_bytes())?;
         let endpoints = endpoint_list(&self.endpoints);
         Ok((
             Context {

@@ -4,11 +4,9 @@
 //! and the store of a client that accepts known ledgers only, must be writable: both promise that checkpoints are kept.
 //! Checkpoints that are in a read-only store are still enforced, and one that cannot be read is an error.
 
-use std::io::ErrorKind;
-use std::os::unix::fs::DirBuilderExt as _;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::{fs, io};
 
 use quorate_client::{Error, FileTrust, ReadOnlyTrust, TrustStore};
 use rustix::fs::{Access, AtFlags, CWD, accessat};
@@ -68,7 +66,7 @@ impl Trust {
 }
 
 fn make_writable(directory: &Path) -> io::Result<()> {
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+    quorate_files::create_dir(directory, quorate_files::Readers::Owner)?;
     Ok(accessat(CWD, directory, Access::WRITE_OK, AtFlags::EACCESS)?)
 }
 
@@ -96,7 +94,7 @@ mod tests {
     #[test]
     fn a_damaged_checkpoint_is_an_error_in_a_read_only_store_too() {
         let directory = tempfile::tempdir().unwrap();
-        fs::write(FileTrust::open(directory.path()).unwrap().path_of("a/b"), "damaged").unwrap();
+        std::fs::write(FileTrust::open(directory.path()).unwrap().path_of("a/b"), "damaged").unwrap();
         let trust = Trust::without_home(Some(directory.path().to_owned()), false).unwrap();
         assert!(trust.store.load("a/b").unwrap_err().to_string().contains("is damaged"));
     }

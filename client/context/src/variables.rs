@@ -2,7 +2,8 @@
 //!
 //! Contract: CI systems set a variable to the empty string if its value is not defined. Such a variable counts as unset,
 //! and so does one that holds only white space. The exceptions are the variables without which responses would be checked
-//! less strictly: [`Variable::read`] returns an error that names them. `docs/programs.md` has the same list.
+//! less strictly, or a call would go elsewhere or have other rights: [`Variable::read`] returns an error that names
+//! them. `docs/programs.md` has the same list.
 
 use std::env;
 use std::ffi::OsString;
@@ -39,22 +40,24 @@ macro_rules! variables {
     };
 }
 
+const OTHER_CREDENTIAL: &str = "another credential would be used, which may have more rights";
+
 variables! {
     POLICY: Some("another trust policy would be used, or none"),
     TRUST_DIR: Some("another trust store would be used, which may not know the ledger's history"),
     KNOWN_ONLY: Some("ledgers that the trust store does not know would be accepted"),
-    CONFIG: None,
-    CONTEXT: None,
-    ENDPOINTS: None,
+    CONFIG: Some("other contexts would be used, which may name another cluster"),
+    CONTEXT: Some("the default context would be used, which may name another cluster"),
+    ENDPOINTS: Some("the context's nodes would be used, which may be another cluster"),
     CACERT: None,
-    API_KEY: None,
-    API_KEY_FILE: None,
-    CERT: None,
-    CERT_KEY: None,
+    API_KEY: Some(OTHER_CREDENTIAL),
+    API_KEY_FILE: Some(OTHER_CREDENTIAL),
+    CERT: Some(OTHER_CREDENTIAL),
+    CERT_KEY: Some(OTHER_CREDENTIAL),
     ID_TOKEN: None,
-    AS: None,
+    AS: Some("another principal would be used, which may have more rights"),
     EVIDENCE_DIR: None,
-    LEDGER: None,
+    LEDGER: Some("another ledger would be used"),
     OUTPUT: None,
     TIMEOUT: None,
     MAX_AGE: None,
@@ -114,6 +117,24 @@ fn is_blank(value: &OsString) -> bool {
     value.as_encoded_bytes().trim_ascii().is_empty()
 }
 
+/// Refuses variables that leave the caller in doubt: an empty one, or two that each name a credential. Call this only if no flag or
+/// argument names the caller.
+pub fn check_identity() -> Result<(), ContextError> {
+    check_identity_in(|name| env::var_os(name))
+}
+
+pub(crate) fn check_identity_in(value_of: impl Fn(&str) -> Option<OsString>) -> Result<(), ContextError> {
+    let is_set = |variable: Variable| variable.interpret(value_of(variable.name)).map(|it| it.map(|_| variable.name));
+    let named = [is_set(API_KEY)?, is_set(API_KEY_FILE)?, is_set(CERT)?.or(is_set(CERT_KEY)?)];
+    match named.into_iter().flatten().collect::<Vec<_>>()[..] {
+        [name, other, ..] => Err(ContextError::InvalidVariable {
+            name,
+            problem: format!("{other} is set too, and each says who is calling"),
+        }),
+        _ => Ok(()),
+    }
+}
+
 /// The ledger that [`LEDGER`] names.
 pub fn ledger() -> Result<Option<LedgerName>, ContextError> {
     LEDGER.parse(LedgerName::new)
@@ -150,7 +171,8 @@ mod tests {
             assert_eq!(variable.interpret(Some(" x".into())).unwrap(), Some(" x".into()));
             for empty in ["", " ", "\r\n"] {
                 let read = variable.interpret(Some(empty.into()));
-                if [POLICY, TRUST_DIR, KNOWN_ONLY].contains(variable) {
+                if [POLICY, TRUST_DIR, KNOWN_ONLY, CONFIG, CONTEXT, ENDPOINTS, AS, LEDGER].contains(variable)
+ || [API_KEY, API_KEY_FILE, CERT, CERT_KEY].contains(variable) {
                     assert!(read.unwrap_err().to_string().contains(variable.name));
                 } else {
                     assert_eq!(read.unwrap(), None, "{}", variable.name);

@@ -763,7 +763,7 @@ type CommitResponse struct {
 	Checkpoint *CheckpointProof `protobuf:"bytes,2,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	// True if a request with the same idempotency key and writes was already committed, in which case `transaction` is
 	// the earlier one. The node compares keys, values, attributes and expiry times, or the length of an erased value. It
-	// skips the comparison if the user agent begins with "tonic/" or "quorate-client/", because the client libraries
+	// skips the comparison if the user agent begins with "quorate-client/", because the client libraries
 	// compare the proven transaction themselves.
 	Known         bool `protobuf:"varint,3,opt,name=known,proto3" json:"known,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -39,6 +39,7 @@ pub(crate) fn notary_to_python(py: Python<'_>, error: NotaryError) -> PyErr {
         | NotaryError::Git(_)
         | NotaryError::Image(_)
         | NotaryError::Repository { .. }
+        | NotaryError::KeyringNeeded { .. }
         | NotaryError::RepositorySignature { .. }
         | NotaryError::NoSuchDocument { .. }
         | NotaryError::SbomWithoutSubject => PyValueError::new_err(message),

@@ -36,7 +36,7 @@ mod _native {
         ledger::Ledger,
         notary::{Commit, check_record, file_record, record_status},
         receipts::{read_receipt, verify_receipt},
-        settings::{default_ledger, saved_context, variable},
+        settings::{check_identity_variables, default_ledger, saved_context, variable},
         streams::Stream,
         transaction::Transaction,
         verdicts::{authenticate, notarize, review, withdraw},

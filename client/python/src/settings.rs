@@ -17,6 +17,12 @@ pub(crate) fn variable(py: Python<'_>, name: &str) -> PyResult<Option<OsString>>
     variable.read().map_err(|error| config_error(py, error))
 }
 
+/// Raises an error if the variables leave in doubt who is calling.
+#[pyfunction]
+pub(crate) fn check_identity_variables(py: Python<'_>) -> PyResult<()> {
+    variables::check_identity().map_err(|error| config_error(py, error))
+}
+
 /// The ledger of callers that name none. `saved` is that of the context.
 #[pyfunction]
 pub(crate) fn default_ledger(py: Python<'_>, saved: Option<String>) -> PyResult<String> {

@@ -101,8 +101,15 @@ def test_variables_for_ledger_trust_and_timeout(context: str | None, monkeypatch
 
 @pytest.mark.usefixtures("saved")
 def test_empty_and_invalid_variables(monkeypatch: pytest.MonkeyPatch, cluster: Cluster, tmp_path: Path) -> None:
-    for name in ("CONFIG", "CONTEXT", "ENDPOINTS", "CACERT", "API_KEY", "API_KEY_FILE", "CERT", "LEDGER", "TIMEOUT"):
-        monkeypatch.setenv(f"QUORATE_{name}", " " if name == "API_KEY" else "")
+    for name in ("CONFIG", "CONTEXT", "ENDPOINTS", "API_KEY", "API_KEY_FILE", "CERT", "LEDGER", "AS"):
+        with monkeypatch.context() as patch:
+            patch.setenv(f"QUORATE_{name}", " " if name == "API_KEY" else "")
+            with pytest.raises(quorate.ConfigError, match=f"QUORATE_{name} is set, but empty"):
+                quorate.Client().ledger()
+    with pytest.raises(quorate.ConfigError, match="api_key is empty"):
+        quorate.Client(api_key="")
+    for name in ("CACERT", "TIMEOUT"):
+        monkeypatch.setenv(f"QUORATE_{name}", "")
     assert quorate.Client().ledger().get("nothing").state == "never_written"
     refused = {"POLICY": "", "TRUST_DIR": "", "KNOWN_ONLY": "", "TIMEOUT": "5", "LEDGER": "team-*"}
     for name, value in (*refused.items(), ("KNOWN_ONLY", "yes")):

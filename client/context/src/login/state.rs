@@ -2,13 +2,13 @@
 //!
 //! The Go client reads and writes the same file (`client/go/internal/login`).
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::Read as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_client::files::{FileError, write_secret};
+use quorate_client::files::{FileError, write_atomically};
 use quorate_client::{ApiKey, Client, Error, Login, Micros};
 use quorate_core::login::Token;
 use serde::{Deserialize, Serialize};
@@ -88,11 +88,9 @@ impl State {
 
     /// Replaces the file atomically.
     pub(super) fn save(&self, key_file: &Path) -> Result<(), LoginError> {
-        let (path, new) = (Self::path(key_file), key_file.with_extension(format!("{LOGIN_STATE}-new")));
+        let path = Self::path(key_file);
         let bytes = Zeroizing::new(serde_json::to_vec(self).map_err(|_| LoginError::State(path.clone()))?);
-        fs::remove_file(&new).ok();
-        write_secret(&new, &bytes)?;
-        Ok(fs::rename(&new, &path).map_err(FileError::io("replace", &path))?)
+        Ok(write_atomically(&path, &bytes)?)
     }
 
     /// Presents a token to the cluster, and notes until when the login lasts.

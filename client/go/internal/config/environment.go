@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -25,21 +26,37 @@ func variable(name string) string {
 	return ""
 }
 
-// checkNotBlank rejects the blank variables that would weaken a check if they counted as unset.
+// checkNotBlank rejects the blank variables that would weaken a check, or change where or as whom a call is made, if they counted as unset.
 func (s *Settings) checkNotBlank() error {
 	for name, isOverridden := range map[string]bool{
 		"QUORATE_POLICY": s.Policies != nil, "QUORATE_TRUST_DIR": s.TrustDir != "", "QUORATE_KNOWN_ONLY": s.KnownOnly,
+		"QUORATE_CONFIG": false, "QUORATE_CONTEXT": s.Context != "", "QUORATE_ENDPOINTS": s.Endpoints != nil || s.Context != "",
+		"QUORATE_LEDGER": false, "QUORATE_AS": s.Principal != "",
+		"QUORATE_API_KEY": s.hasIdentity(), "QUORATE_API_KEY_FILE": s.hasIdentity(),
+		"QUORATE_CERT": s.hasIdentity(), "QUORATE_CERT_KEY": s.hasIdentity(),
 	} {
 		if _, isSet := os.LookupEnv(name); isSet && !isOverridden && variable(name) == "" {
-			return fmt.Errorf("%s is empty, which would weaken verification; give it a value or unset it", name)
+			return fmt.Errorf("%s is set, but empty; give it a value or unset it", name)
 		}
 	}
 	return nil
 }
 
+// checkOneIdentity rejects two variables that each name a credential, unless an option replaces them.
+func (s *Settings) checkOneIdentity() error {
+	names := slices.DeleteFunc([]string{"QUORATE_API_KEY", "QUORATE_API_KEY_FILE", "QUORATE_CERT"},
+		func(name string) bool { return variable(name) == "" })
+	if len(names) > 1 && !s.hasIdentity() {
+		return fmt.Errorf("%s and %s are both set, and each says who is calling; unset one", names[0], names[1])
+	}
+	return nil
+}
+
+func (s *Settings) hasIdentity() bool { return s.APIKey != nil || s.Certificate != nil }
+
 // ReadEnvironment fills the settings that are unset from the environment variables, and then from the saved context.
 func (s *Settings) ReadEnvironment() error {
-	if err := errors.Join(s.checkNotBlank(), s.readScalars()); err != nil {
+	if err := errors.Join(s.checkNotBlank(), s.checkOneIdentity(), s.readScalars()); err != nil {
 		return err
 	}
 	saved, err := loadContext(ContextsFile(), cmp.Or(s.Context, variable("QUORATE_CONTEXT")))
@@ -181,7 +198,7 @@ func certificates(text string) map[string]bool {
 func (s *Settings) readIdentity(saved savedContext) (err error) {
 	cert, key := variable("QUORATE_CERT"), variable("QUORATE_CERT_KEY")
 	switch {
-	case s.APIKey != nil || s.Certificate != nil:
+	case s.hasIdentity():
 	case cert != "" || key != "":
 		err = s.readKeyPair(cmp.Or(cert, saved.Cert), cmp.Or(key, saved.CertKey))
 	case variable("QUORATE_API_KEY_FILE") != "":

@@ -40,6 +40,10 @@ def resolve(
     act_as: str | None = None,
 ) -> Settings:
     """Put the settings together and read the files that they name."""
+    named = {"context": context, "api_key": api_key, "cert": cert, "cert_key": cert_key, "act_as": act_as}
+    for argument, value in named.items():
+        if value is not None and not str(value).strip():
+            raise ConfigError(f"{argument} is empty; pass None to use the default, which may have more rights")
 
     def given(name: str) -> str | None:
         return None if context else variable(name)
@@ -69,6 +73,8 @@ def resolve(
     named_store = _path(trust_dir or given("TRUST_DIR")) or saved["trust_dir"]
     store = named_store or _user_file("XDG_STATE_HOME", ".local/state", "trust")
     authority = authority or saved["cacert"] or _beside(policies[0], "authority.crt")
+    if not (context or api_key or cert or cert_key):
+        _native.check_identity_variables()
     key, key_file, pair = _identity(api_key, cert, cert_key, given, saved)
     return {
         "endpoints": nodes,
@@ -95,7 +101,7 @@ def resolve(
 
 
 def variable(name: str) -> str | None:
-    """Read ``QUORATE_<name>``. An empty one counts as unset, or raises `ConfigError` if that would weaken a check."""
+    """Read ``QUORATE_<name>``. An empty one counts as unset, or raises `ConfigError` if that would be unsafe."""
     return _native.variable(f"QUORATE_{name}")
 
 
@@ -115,12 +121,12 @@ def _identity(
     given: Callable[[str], str | None],
     saved: Saved,
 ) -> tuple[bytes | None, Path | None, tuple[Path, Path] | None]:
-    """Find the API key, its file, or the certificate and its key. Variables have the order of the command line."""
+    """Find the API key, its file, or the certificate and its key. Arguments come first, then variables, then the context."""
+    named_file = None
+    if not (api_key or cert or cert_key):
+        api_key, named_file, cert, cert_key = map(given, ("API_KEY", "API_KEY_FILE", "CERT", "CERT_KEY"))
     for key, key_file, certificate, private in (
-        (api_key, None, cert, cert_key),
-        (None, None, given("CERT"), given("CERT_KEY")),
-        (None, given("API_KEY_FILE"), None, None),
-        (given("API_KEY"), None, None, None),
+        (api_key, named_file, cert, cert_key),
         (None, saved["api_key_file"], saved["cert"], saved["cert_key"]),
     ):
         if key:
