@@ -24,14 +24,14 @@ groups:
           runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/leader-stalled.md"
       - alert: QuorateNotCertifying
         expr: |-
-          quorate_certification_lag_leaves > 0 and changes(quorate_certified_size[2m]) == 0
+          quorate_certification_lag_seconds >= 120
           and on (job, instance) (quorate_is_leader == 1 unless (quorate_ready == 0 unless quorate_stalled == 1))
         for: 1m
         labels:
           severity: critical
         annotations:
           summary: "Writes to ledger {{ $labels.ledger }} are not certified"
-          description: "quorate_certification_lag_leaves: Leaves applied here that are not under a certified checkpoint yet. quorate_certified_size: Leaves under the newest certified checkpoint. quorate_is_leader: 1 on the leader. quorate_ready: 1 when requests may be sent here. quorate_stalled: 1 on a leader whose pending writes are not committed, applied or certified."
+          description: "quorate_certification_lag_seconds: Time for which a ledger has had uncertified leaves without a newer certified checkpoint. quorate_is_leader: 1 on the leader. quorate_ready: 1 when requests may be sent here. quorate_stalled: 1 on a leader whose pending writes are not committed, applied or certified."
           runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/cannot-certify.md"
       - alert: QuorateLeaderReadOnly
         expr: |-
@@ -376,14 +376,14 @@ groups:
           runbook_url: "file:///usr/share/doc/quorate/manual/operations/audit-trail.md"
       - alert: QuorateWitnessBehind
         expr: |-
-          quorate_witness_lag_leaves > 0 and changes(quorate_witness_size[5m]) == 0
+          quorate_witness_lag_seconds >= 300
           and on (job, instance) quorate_is_leader == 1
         for: 5m
         labels:
           severity: warning
         annotations:
           summary: "Witness {{ $labels.witness }} does not cosign ledger {{ $labels.ledger }}"
-          description: "quorate_witness_lag_leaves: Leaves by which an outside witness is behind the newest certified checkpoint. quorate_witness_size: Leaves under the newest checkpoint that an outside witness cosigned. quorate_is_leader: 1 on the leader."
+          description: "quorate_witness_lag_seconds: Time for which an outside witness has been behind without cosigning a newer checkpoint. quorate_is_leader: 1 on the leader."
           runbook_url: "file:///usr/share/doc/quorate/manual/operations/witness.md#what-to-watch"
       - alert: QuorateAuditorBehind
         expr: |-
@@ -392,7 +392,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The audit of ledger {{ $labels.ledger }} is not up to date"
+          summary: "The audit of ledger {{ $labels.ledger }} is behind or incomplete"
           description: "quorate_audit_ready: 1 while the audit is up to date and nothing is wrong."
           runbook_url: "file:///usr/share/doc/quorate/manual/operations/auditor.md#monitoring-it"
       - alert: QuorateRestoreNotAccepted

@@ -93,6 +93,11 @@ pub const METRICS: &[(&str, Kind, &str)] = &[
     ("quorate_ledger_size", Gauge, "Leaves applied here"),
     ("quorate_certified_size", Gauge, "Leaves under the newest certified checkpoint"),
     (
+        "quorate_certification_lag_seconds",
+        Gauge,
+        "Time for which a ledger has had uncertified leaves without a newer certified checkpoint",
+    ),
+    (
         "quorate_certification_lag_leaves",
         Gauge,
         "Leaves applied here that are not under a certified checkpoint yet",
@@ -218,7 +223,7 @@ pub const METRICS: &[(&str, Kind, &str)] = &[
     (
         "quorate_witness_lag_seconds",
         Gauge,
-        "Age of the newest checkpoint that an outside witness cosigned, while it is behind",
+        "Time for which an outside witness has been behind without cosigning a newer checkpoint",
     ),
     ("quorate_state_cache_bytes", Gauge, "What the cache of the state tree holds"),
     (

@@ -37,14 +37,14 @@ pub(super) struct CallOrigin {
     /// What its connection proved.
     pub(super) connection: Option<ConnectionInfo>,
     /// Whether the caller compares an answer with what it sent, and so notices by itself that its idempotency key belongs to
-    /// another request. The client libraries do, and with proof.
+    /// another request. The client libraries do, and with proof. Any program can have tonic's own user agent.
     pub(super) compares_answers: bool,
 }
 
 impl CallOrigin {
     pub(super) fn of<T>(request: &tonic::Request<T>) -> Self {
         let agent = agent(request.metadata().as_ref());
-        let compares_answers = agent.starts_with(FIRST_RELEASE) || agent.starts_with(CLIENT_LIBRARY);
+        let compares_answers = agent.starts_with(CLIENT_LIBRARY);
         Self { connection: request.extensions().get().cloned(), compares_answers }
     }
 }

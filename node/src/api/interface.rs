@@ -26,7 +26,7 @@ use super::{
     keys::prepared_pages::PreparedPages,
     limits::{accounts::Accounts, shares::Pool},
     log::recent_proofs::RecentProofs,
-    monitoring::call_metrics::CallMetrics,
+    monitoring::{call_metrics::CallMetrics, stalls::Stalls},
 };
 use crate::{
     activity::Activity,
@@ -117,6 +117,7 @@ pub(super) struct Inner {
     pub(super) caught_up: tokio::sync::Mutex<Option<Duration>>,
     /// Whether a read barrier has passed since the start, and since the last long time without a leader.
     pub(super) is_caught_up: AtomicBool,
+    pub(super) stalls: Stalls,
     pub(super) unnamed: UnnamedCallers,
     pub(super) expiry: ExpiryWatch,
     /// How many keys were announced of late.
@@ -176,6 +177,7 @@ impl Api {
             contents_throttle,
             caught_up: tokio::sync::Mutex::default(),
             is_caught_up: AtomicBool::new(false),
+            stalls: Stalls::default(),
             unnamed: UnnamedCallers::default(),
             expiry: ExpiryWatch::default(),
             certificate_logins: tokio::sync::Mutex::default(),

@@ -2,32 +2,23 @@
 //! means: `metric_table`.
 //!
 //! The buckets of a histogram follow from its unit, which is the suffix of its name.
-//!
-//! Ledger names are the only labels that callers choose, and creating a ledger is a write.
 
-use std::{collections::BTreeMap, path::Path, sync::OnceLock, thread, time::Duration};
+use std::{path::Path, sync::OnceLock, thread, time::Duration};
 
 use metrics::gauge;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
-use quorate_core::name::LedgerName;
 
-use super::{resources, status::certification_lag};
+use super::{named_metrics::set, resources};
 use crate::{
     activity::Direction,
     api::{
         interface::Api,
-        limits::{
-            accounts::{AMOUNTS, TOTAL},
-            shares::Pool,
-        },
+        limits::shares::Pool,
         metric_table,
     },
     consensus::Role,
     health::Ailment,
 };
-
-/// The label of all ledgers whose names are hidden. No ledger can have this name.
-const PRIVATE: &str = "_private";
 
 /// How often values are sorted into buckets.
 const UPKEEP: Duration = Duration::from_secs(5);
@@ -78,12 +69,12 @@ impl Api {
         };
         self.measure();
         handle.run_upkeep();
-        handle.render()
+        handle.render() + &self.named_metrics()
     }
 
     fn measure(&self) {
         let view = self.view();
-        self.measure_ledgers();
+        self.measure_history();
         set(gauge!("quorate_state_cache_bytes"), view.state_cache_bytes() as u64);
         set(gauge!("quorate_state_cache_limit_bytes"), self.parts().node.state.state_cache_limit() as u64);
         self.measure_raft();
@@ -103,61 +94,19 @@ impl Api {
             set(gauge!("quorate_disk_free_bytes"), free);
         }
         self.measure_activity();
-        self.measure_witnesses();
-        self.measure_usage();
         for (kind, count) in self.count_expiring() {
             set(gauge!("quorate_credentials_expiring", "kind" => kind), count as u64);
         }
     }
 
-    /// The value of the label `ledger`.
-    fn label_of(&self, ledger: &LedgerName) -> String {
-        let is_hidden = self.parts().hides_private_ledgers
-            && !ledger.is_system()
-            && !self.is_public("/<ledger>/checkpoint", Some(ledger));
-        if is_hidden { PRIVATE } else { ledger.as_str() }.to_owned()
-    }
-
-    fn measure_ledgers(&self) {
+    fn measure_history(&self) {
         let view = self.view();
-        let mut totals = BTreeMap::<String, [u64; 4]>::new();
-        for ledger in view.ledgers() {
-            let name = &ledger.head().name;
-            let (size, certified) = (ledger.size(), self.backend().certified_size(name));
-            let frozen = u64::from(view.cluster().frozen.contains_key(name));
-            let values = [size.get(), frozen, certified.get(), certification_lag(size, certified)];
-            for (total, value) in totals.entry(self.label_of(name)).or_default().iter_mut().zip(values) {
-                *total = total.saturating_add(value);
-            }
-        }
-        for (name, [size, frozen, certified, lag]) in totals {
-            set(gauge!("quorate_ledger_size", "ledger" => name.clone()), size);
-            set(gauge!("quorate_ledger_frozen", "ledger" => name.clone()), frozen);
-            set(gauge!("quorate_certified_size", "ledger" => name.clone()), certified);
-            set(gauge!("quorate_certification_lag_leaves", "ledger" => name), lag);
-        }
         let is_pending = view.cluster().restore.as_ref().is_some_and(|restore| !restore.accepted);
         set(gauge!("quorate_restore_pending"), u64::from(is_pending));
         set(gauge!("quorate_dropped_ledgers"), view.cluster().dropped.len() as u64);
         match view.unreclaimed() {
             Ok(ledgers) => set(gauge!("quorate_dropped_ledgers_on_disk"), ledgers.len() as u64),
             Err(fault) => self.parts().node.health.fail(fault.to_string()),
-        }
-    }
-
-    fn measure_usage(&self) {
-        let (view, quotas) = (self.view(), self.parts().quotas.now().unwrap_or_default());
-        for principal in quotas.principal.keys().map(|name| Some(name.as_str())).chain([None]) {
-            let used = match view.usage(principal) {
-                Ok(used) => used,
-                Err(fault) => return self.parts().node.health.fail(fault.to_string()),
-            };
-            for (of, used) in AMOUNTS.into_iter().zip(used.amounts()) {
-                set(
-                    gauge!("quorate_quota_used", "principal" => principal.unwrap_or(TOTAL).to_owned(), "of" => of),
-                    used,
-                );
-            }
         }
     }
 
@@ -171,23 +120,6 @@ impl Api {
             Some(Ailment::Slow { .. }) | None => 0,
         };
         gauge!("quorate_clock_error_seconds").set(Duration::from_micros(error_us).as_secs_f64());
-    }
-
-    fn measure_witnesses(&self) {
-        let now = self.parts().node.clock.now().as_secs();
-        let mut totals = BTreeMap::<(String, String), (u64, u64, u64)>::new();
-        for ((witness, ledger), row) in self.parts().activity.witnesses.now() {
-            let lag = certification_lag(self.backend().certified_size(&ledger), row.size);
-            let age = if lag == 0 || row.time_s == 0 { 0 } else { now.saturating_sub(row.time_s) };
-            let total = totals.entry((witness, self.label_of(&ledger))).or_default();
-            *total = (total.0.saturating_add(row.size.get()), total.1.saturating_add(lag), total.2.max(age));
-        }
-        for ((witness, ledger), (size, lag, age)) in totals {
-            let labels = [("witness", witness), ("ledger", ledger)];
-            set(gauge!("quorate_witness_size", &labels), size);
-            set(gauge!("quorate_witness_lag_leaves", &labels), lag);
-            set(gauge!("quorate_witness_lag_seconds", &labels), age);
-        }
     }
 
     fn measure_activity(&self) {
@@ -236,10 +168,4 @@ fn measure_machine(data_dir: &Path) {
     set(gauge!("quorate_memory_bytes"), used.memory_bytes);
     set(gauge!("quorate_written_bytes"), used.written_bytes);
     set(gauge!("quorate_disk_free_bytes"), used.disk_free_bytes);
-}
-
-/// An integer as gauges take it; exact up to 2^53.
-#[expect(clippy::cast_precision_loss, reason = "gauges are floats; nothing is decided by them")]
-fn set(gauge: metrics::Gauge, value: u64) {
-    gauge.set(value as f64);
 }

@@ -223,11 +223,11 @@ async fn a_reused_idempotency_key_is_refused_if_the_content_differs() {
         let told = detail(&refusal).unwrap();
         assert_eq!((refusal.code(), told.reason.as_str()), (Code::InvalidArgument, "idempotency_key_reused"));
         assert_eq!((told.field.as_str(), told.index, told.no_effect), ("idempotency_key", Some(index), true));
-        for library in ["tonic/0.14.9", "quorate-client/0.2.0 tonic/0.14.9"] {
+        for (agent, compares) in [("tonic/0.14.9", false), ("quorate-client/0.2.0 tonic/0.14.9", true)] {
             let mut request = tonic::Request::new(other.clone());
-            request.metadata_mut().insert("user-agent", library.parse().unwrap());
-            let answer = world.api.commit(request).await.unwrap().into_inner();
-            assert!(answer.known, "the client library compares by itself");
+            request.metadata_mut().insert("user-agent", agent.parse().unwrap());
+            let answer = world.api.commit(request).await.map(|answer| answer.into_inner().known);
+            assert_eq!(answer.ok(), compares.then_some(true), "{agent}");
         }
     }
     assert_eq!(world.size(), size, "nothing was written");

@@ -350,7 +350,7 @@ impl World {
             evidence: crate::evidence::EvidenceFiles::open(home.path()),
             activity: crate::activity::Activity::default(),
             quotas: crate::config::SharedQuotas::default(),
-            hides_private_ledgers: false,
+            hides_private_ledgers: true,
             load: Load::new(move || counter.load(Ordering::Relaxed)),
         });
         let requests = AtomicU64::new(0);
