@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use indicatif::ProgressBar;
 use quorate_client::{CheckpointOptions, Micros};
+use quorate_context::ContextError;
 use quorate_mirror::{Coverage, Mirror, Snapshot, Source, Target, Updated, Verified};
 use quorate_time::rfc3339;
 use serde::Serialize;
@@ -15,7 +16,7 @@ use crate::session::Session;
 
 #[derive(Debug, Clone, Default, clap::Args)]
 pub(crate) struct LocalCopy {
-    /// SQLite file that holds the copy [default: a file for each ledger in ~/.cache/quorate/sql]
+    /// SQLite file that holds the copy [default: a file for each ledger below ~/.cache/quorate]
     #[arg(long, value_name = "FILE")]
     database: Option<PathBuf>,
 }
@@ -45,7 +46,25 @@ impl SourceArgs {
 }
 
 impl LocalCopy {
+    /// The copy of all values, for SQL.
     pub(crate) async fn target(&self, session: &Session) -> Result<Target, CliError> {
+        self.target_in(session, quorate_context::default_copies_dir).await
+    }
+
+    /// An up-to-date copy of what the selected ledger records about artifacts.
+    pub(crate) async fn artifacts(&self, session: &Session) -> Result<Snapshot, CliError> {
+        let target = self.target_in(session, quorate_context::default_artifacts_dir).await?;
+        if let (None, Target::Sqlite(file)) = (&self.database, &target) {
+            warn_of_whole_copy(session, file)?;
+        }
+        snapshot_of(session, Mirror::open_for_artifacts(&target).await?, None).await
+    }
+
+    async fn target_in(
+        &self,
+        session: &Session,
+        directory: fn() -> Result<PathBuf, ContextError>,
+    ) -> Result<Target, CliError> {
         if let Some(file) = &self.database {
             return Ok(Target::Sqlite(file.clone()));
         }
@@ -53,19 +72,31 @@ impl LocalCopy {
         if !session.ledger.dropped().await.is_ok_and(|record| record.is_some()) {
             session.ledger.checkpoint(CheckpointOptions::latest()).await?;
         }
-        let directory = quorate_context::default_copies_dir()?;
+        let directory = directory()?;
         warn_of_predecessors(session, &directory).await?;
         Ok(Target::in_directory(&directory, &format!("{}/{}", session.client.cluster(), session.ledger_name)))
     }
 
-    /// The file that the user has named, or the default one for this origin if it exists.
+    /// The file that the user has named, or the default copy of this origin's artifacts if it exists.
     pub(crate) fn kept(&self, origin: &str) -> Option<PathBuf> {
-        let default = || match Target::in_directory(&quorate_context::default_copies_dir().ok()?, origin) {
+        let default = || match Target::in_directory(&quorate_context::default_artifacts_dir().ok()?, origin) {
             Target::Sqlite(file) if file.is_file() => Some(file),
             _ => None,
         };
         self.database.clone().or_else(default)
     }
+}
+
+/// Searches of release 0.3.0 used the copy for SQL, and thereby applied erasures to it. `file` is the one that they use now.
+fn warn_of_whole_copy(session: &Session, file: &Path) -> Result<(), CliError> {
+    let whole = quorate_context::default_copies_dir()?.join(file.file_name().unwrap_or_default());
+    if whole.exists() && !file.exists() {
+        session.output.warn(&format!(
+            "erasures reach the copy of all values only when `quorate sql` runs; unless you use that command, delete {}*",
+            whole.display()
+        ));
+    }
+    Ok(())
 }
 
 /// Erasures no longer reach the copies of a cluster that was replaced by a restore. They are not deleted here, because they may be
@@ -112,11 +143,6 @@ pub(crate) async fn update(
     let updated = mirror.update_trail(source, &|size, goal| show_progress(&bar, size, goal)).await;
     bar.finish_and_clear();
     updated
-}
-
-/// A snapshot of the selected ledger alone.
-pub(crate) async fn snapshot(session: &Session, mirror: Mirror) -> Result<Snapshot, CliError> {
-    snapshot_of(session, mirror, None).await
 }
 
 pub(crate) async fn snapshot_of(

@@ -39,7 +39,7 @@ pub(crate) fn builder(
             "name the archived ledger with --ledger",
         ));
     }
-    let (policy, _) = global.archive_policy(export.policy(), |policy| export.policy_over(policy))?;
+    let policy = global.archive_policy(|policy| export.policy_over(policy))?;
     let mut membership = Found::beside(&policy, &settings.policy);
     if let Ok(Some(file)) = export.membership_file() {
         membership.add(format_args!("the membership file in {location}"), file);

@@ -18,6 +18,7 @@ use crate::error::Error;
 use crate::index::Writer;
 use crate::rows::{self, Row, Transaction};
 use crate::schema::{LOG, OPERATIONS, in_ledgers};
+use crate::scope::Scope;
 use crate::stand_ins;
 use crate::status::Inventory;
 
@@ -47,6 +48,7 @@ struct Marks {
 pub(crate) async fn read(
     ledger: Ledger,
     (from, to): (LogIndex, LogIndex),
+    scope: Scope,
     erasures: Arc<Erasures>,
     batches: mpsc::Sender<Batch>,
 ) -> Result<(), Error> {
@@ -54,8 +56,8 @@ pub(crate) async fn read(
     let mut batch = Batch::default();
     while let Some(entry) = entries.try_next().await? {
         let is_last = entry.index + 1 == to.get();
-        let ends_block = batch.push(ledger.name(), entry, &erasures)?;
-        let is_full = batch.log.len() + batch.operations.len() >= BATCH_ROWS || batch.bytes >= BATCH_BYTES;
+        let ends_block = batch.push(ledger.name(), entry, scope, &erasures)?;
+        let is_full = batch.hashes.len() + batch.operations.len() >= BATCH_ROWS || batch.bytes >= BATCH_BYTES;
         if (is_last || (ends_block && is_full)) && batches.send(std::mem::take(&mut batch)).await.is_err() {
             break;
         }
@@ -65,19 +67,25 @@ pub(crate) async fn read(
 
 impl Batch {
     /// Adds a verified leaf, and returns whether it ends a block.
-    fn push(&mut self, ledger: &str, entry: LogEntry, erasures: &Erasures) -> Result<bool, Error> {
+    fn push(&mut self, ledger: &str, entry: LogEntry, scope: Scope, erasures: &Erasures) -> Result<bool, Error> {
         let index = LogIndex::new(entry.index);
         let entry = EntryParts::try_from(entry).map_err(|_| Error::Newer(index))?;
         let leaf = Leaf::decode(&entry.leaf).map_err(|_| Error::Newer(index))?;
+        let mut is_stored = scope == Scope::Everything || matches!(leaf, Leaf::Commit(_));
         if let Leaf::Transaction(_) = leaf {
             let meta = entry.meta.as_ref().ok_or(Error::Withheld(index))?;
             let transaction = Transaction::new(ledger, index, &leaf, Some(meta));
             let mut contents = entry.contents.into_iter();
             for (position, encoded) in (0..).zip(&entry.operations) {
                 let operation = Operation::decode(encoded).map_err(|_| Error::Newer(index))?;
+                let contents = contents.next().flatten();
+                if !scope.includes(&operation.key) {
+                    continue;
+                }
+                is_stored = true;
                 // A node or an archive may still have such a value, but it must not reach the database's files.
                 let stand_in = stand_ins::find(erasures, ledger, (index, position), &operation);
-                let contents = contents.next().flatten().filter(|_| stand_in.is_none());
+                let contents = contents.filter(|_| stand_in.is_none()).map(|it| scope.reduce(&operation.key, it));
                 self.bytes +=
                     encoded.len() + contents.as_ref().map_or(0, |it| it.value.len() + it.attributes.len());
                 self.operations.push(rows::operation(&transaction, position, &operation, contents, stand_in));
@@ -85,7 +93,9 @@ impl Batch {
             }
         }
         self.hashes.push(leaf_hash(&entry.leaf));
-        self.log.push(rows::log(ledger, index, &leaf, entry.leaf.clone(), entry.meta));
+        if is_stored {
+            self.log.push(rows::log(ledger, index, &leaf, entry.leaf.clone(), entry.meta));
+        }
         Ok(matches!(leaf, Leaf::Commit(_)))
     }
 

@@ -31,6 +31,7 @@ mod migration;
 mod mirror;
 mod rows;
 mod schema;
+mod scope;
 mod snapshot;
 mod source;
 mod stand_ins;
@@ -40,6 +41,7 @@ mod verify;
 mod where_used;
 
 pub use cell::Cell;
+pub use database::Server;
 pub use error::Error;
 pub use impact::{Affected, Cause, Exemption, Finding, Impact, ListedIn, Subject, SubjectError, Unreadable};
 pub use mirror::{Mirror, Target};

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use quorate_time::clock::Stopwatch;
 use quorate_trail::Erasures;
 
-use crate::database::{Database, Postgres, Sqlite};
+use crate::database::{Database, Postgres, Server, Sqlite};
 use crate::error::Error;
+use crate::scope::Scope;
 
 /// Where a copy is kept. It has no `Debug` implementation, because it can hold a password.
 #[derive(Clone)]
@@ -17,10 +18,8 @@ pub enum Target {
     Sqlite(PathBuf),
     /// A schema of a PostgreSQL database.
     Postgres {
-        /// The connection URL.
-        url: String,
-        /// The password to use if the URL has none.
-        password: Option<String>,
+        /// The database.
+        server: Box<Server>,
         /// The name of the schema.
         schema: String,
     },
@@ -43,6 +42,8 @@ impl Target {
 /// An open copy of one ledger or trail. After an error or a cancelled call, drop it and open it again.
 pub struct Mirror {
     pub(crate) database: Database,
+    /// What the caller needs, and what a new copy will store.
+    pub(crate) needed: Scope,
     /// The erasures of the trail that this connection has applied.
     pub(crate) erasures: Arc<Erasures>,
     /// The rotated ledgers that the copy was found to have in full, since the stopwatch was started.
@@ -56,14 +57,29 @@ impl Mirror {
     /// # Errors
     /// [`Error`] if the database cannot be reached or used.
     pub async fn open(target: &Target) -> Result<Self, Error> {
-        let database = match target {
+        Self::open_for(target, Scope::Everything).await
+    }
+
+    /// Opens a copy in which to search for artifacts. A new one stores only their records, SBOMs and attestations, and cannot be
+    /// opened with [`Mirror::open`].
+    ///
+    /// # Errors
+    /// As [`Mirror::open`].
+    pub async fn open_for_artifacts(target: &Target) -> Result<Self, Error> {
+        Self::open_for(target, Scope::Artifacts).await
+    }
+
+    async fn open_for(target: &Target, needed: Scope) -> Result<Self, Error> {
+        let mut database = match target {
             Target::Sqlite(path) => Database::Sqlite(Sqlite::open(path).await?),
-            Target::Postgres { url, password, schema } => {
-                Database::Postgres(Postgres::connect(url, password.as_deref(), schema).await?)
+            Target::Postgres { server, schema } => {
+                Database::Postgres(Postgres::connect(server, schema).await?)
             }
         };
+        Scope::read(&mut database, needed).await?;
         Ok(Self {
             database,
+            needed,
             erasures: Arc::default(),
             settled: BTreeSet::new(),
             settled_age: Stopwatch::start(),

@@ -20,6 +20,7 @@ use crate::error::Error;
 use crate::index::{self, Writer};
 use crate::mirror::Mirror;
 use crate::schema::{Format, IS_UNACCOUNTED, in_ledgers};
+use crate::scope::Scope;
 use crate::source::{Coverage, Source};
 use crate::status::Inventory;
 use crate::{batch, documents, migration, stand_ins};
@@ -50,6 +51,7 @@ pub struct Updated {
 /// The state of one update.
 struct Run<'a> {
     inventory: Inventory,
+    scope: Scope,
     progress: &'a dyn Fn(u64, u64),
     operations: u64,
     unfinished: Vec<String>,
@@ -93,7 +95,8 @@ impl Mirror {
         }
         source.trail.refresh().await?;
         source.enclosing(&inventory).await?;
-        let mut run = Run { inventory, progress, operations: 0, unfinished: Vec::new() };
+        let scope = Scope::read(&mut self.database, self.needed).await?;
+        let mut run = Run { inventory, scope, progress, operations: 0, unfinished: Vec::new() };
         let copied = Box::pin(self.copy_with_erasures(source, &mut run)).await;
         // The flag was committed with the erasures, so a crash before this point only postpones the purge. A missing archive can
         // stay missing, and must not postpone it.
@@ -116,6 +119,7 @@ impl Mirror {
         if !self.database.has_copy().await? {
             self.database.begin_write().await?;
             self.database.create().await?;
+            self.needed.write(&mut self.database).await?;
             Inventory::empty().write(&mut self.database, None).await?;
             self.database.run("COMMIT").await?;
         }
@@ -232,7 +236,7 @@ impl Mirror {
         let range = (status.tree.size().next_index(), goal.size.next_index());
         // Dropping the set cancels the reader.
         let mut reader = JoinSet::new();
-        reader.spawn(batch::read(ledger.clone(), range, Arc::clone(&self.erasures), sender));
+        reader.spawn(batch::read(ledger.clone(), range, run.scope, Arc::clone(&self.erasures), sender));
         let mut index = Writer::default();
         while let Some(batch) = batches.recv().await {
             status.tree.extend(batch.hashes.iter().copied());

@@ -36,6 +36,14 @@ pub enum Error {
         /// What is wrong with it.
         problem: String,
     },
+    /// The metadata of a package repository cannot be trusted without the keys of its publisher.
+    #[error("the metadata of {repository} needs a keyring, because {why}")]
+    KeyringNeeded {
+        /// The path, or the URL without its credentials.
+        repository: String,
+        /// The reason.
+        why: &'static str,
+    },
     /// The metadata of a package repository has no valid signature by a key of the keyring, or has expired.
     #[error("{file} cannot be verified: {problem}")]
     RepositorySignature {
@@ -264,6 +272,14 @@ pub enum GitError {
         repository: PathBuf,
         /// What git reported.
         message: String,
+    },
+    /// Several references have the requested name.
+    #[error("git in {}: several references are named {name}", repository.display())]
+    Ambiguous {
+        /// The path of the repository.
+        repository: PathBuf,
+        /// The name.
+        name: String,
     },
     /// Git would have used the enclosing repository.
     #[error("{} is a submodule that is not checked out", .0.display())]

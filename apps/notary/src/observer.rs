@@ -37,13 +37,6 @@ pub enum Stage {
 /// A condition that does not stop the operation, but that the user may not expect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Notice {
-    /// Several git references have the requested name.
-    AmbiguousRevision {
-        /// The path of the repository.
-        repository: PathBuf,
-        /// The warning that git printed.
-        message: String,
-    },
     /// This package URL has no version. It does not match all versions.
     UnversionedPackage(String),
     /// This exclusion pattern matched nothing.
@@ -56,8 +49,6 @@ pub enum Notice {
     EmptySbom(PathBuf),
     /// The `Release` file of an apt repository lists an index in this directory, but the repository does not have it.
     MissingIndex(String),
-    /// The metadata of this package repository was read without a keyring, so its signature is not verified.
-    UnverifiedRepository(String),
     /// This many components were not notarized because they have a record already, or are untrusted.
     ComponentsKept(usize),
     /// One of the components that were kept is not trusted.

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::env;
 use std::path::PathBuf;
 
+use quorate_gateway::WebhookCredential;
+
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct AdmissionArgs {
     /// Serve Kubernetes admission webhooks for this gate policy at /admission/NAME/, where NAME is the file's name without its
@@ -17,7 +19,11 @@ pub(crate) struct AdmissionArgs {
 
     /// Require the API server to send one of the bearer tokens in this file, one on each line; it is reloaded when it changes
     #[arg(long, value_name = "FILE", requires = "admission")]
-    pub(crate) admission_token_file: Option<PathBuf>,
+    admission_token_file: Option<PathBuf>,
+
+    /// Instead, require the API server to call the secret paths in the webhook configurations of this name
+    #[arg(long, value_name = "NAME", requires = "admission", conflicts_with = "admission_token_file")]
+    admission_webhooks: Option<String>,
 
     /// Require one of the tokens in this file for the listing of Pods [default: the file of --admission-token-file]
     #[arg(long, value_name = "FILE", requires = "admission")]
@@ -48,6 +54,11 @@ impl AdmissionArgs {
                 format!("https://{host}:{port}")
             })
         })
+    }
+
+    pub(crate) fn webhook_credential(&self) -> Option<WebhookCredential> {
+        let token_file = self.admission_token_file.clone().map(WebhookCredential::TokenFile);
+        token_file.or_else(|| self.admission_webhooks.clone().map(WebhookCredential::PathsOf))
     }
 
     /// The policy files by the names of their gates, or the file whose name is unusable.

@@ -44,9 +44,14 @@ pub(crate) struct ArtifactArgs {
     #[arg(long, value_name = "NAME")]
     exclude: Vec<String>,
 
-    /// Require that the metadata of apt:// and yum:// is signed by an OpenPGP key in this file, armoured or binary; may be repeated
+    /// OpenPGP keys, armoured or binary, that may sign the metadata of apt:// and yum://; may be repeated. Required, unless the
+    /// repository is unsigned and on this machine
     #[arg(long, value_name = "FILE")]
     keyring: Vec<PathBuf>,
+
+    /// Accept the metadata of apt:// and yum:// without a keyring, whoever wrote it
+    #[arg(long, conflicts_with = "keyring")]
+    no_signature_check: bool,
 }
 
 impl ArtifactArgs {
@@ -59,6 +64,11 @@ impl ArtifactArgs {
         sources.extend(self.hashes.iter().cloned().map(Source::HashList));
         if !self.keyring.is_empty() {
             self.require_signatures(&mut sources)?;
+        }
+        for source in sources.iter_mut().filter(|_| self.no_signature_check) {
+            if let Source::Repository(place) = source {
+                *source = Source::UncheckedRepository(place.clone());
+            }
         }
         Ok(Artifacts::hash_with(sources, &self.exclude, &Reporter::new(output)).await?)
     }

@@ -29,6 +29,34 @@ pub(crate) struct IdentityArgs {
     identities: Vec<PathBuf>,
 }
 
+/// The keys of a command that turns a backup into an export, or back.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ConversionArgs {
+    #[command(flatten)]
+    pub(crate) identities: IdentityArgs,
+
+    #[command(flatten)]
+    recipients: RecipientArgs,
+
+    /// Do not encrypt the result [default: without recipients, it is encrypted to the keys in --identity]
+    #[arg(long, conflicts_with_all = ["recipients", "recipients_files"])]
+    unencrypted: bool,
+}
+
+impl ConversionArgs {
+    /// Only an identity opens an encrypted source. The recipients that a backup lists are not used, because anyone who can write to
+    /// it can add one.
+    pub(crate) fn recipients(&self, output: Output) -> Result<Option<Recipients>, CliError> {
+        let named = self.recipients.read()?;
+        if named.is_some() || self.unencrypted || !self.identities.is_given() {
+            return Ok(named);
+        }
+        output.hint("the result is encrypted to the keys in --identity alone; --recipient names others");
+        let own = self.identities.read()?.recipients();
+        own.map(Some).map_err(|error| CliError::usage(error, "name the recipients with --recipient"))
+    }
+}
+
 impl RecipientArgs {
     /// `None` if encryption was not asked for.
     pub(crate) fn read(&self) -> Result<Option<Recipients>, CliError> {

@@ -179,7 +179,8 @@ impl Global {
 
     /// The same settings with another client certificate.
     pub(crate) fn with_certificate(&self, cert: PathBuf, key: PathBuf) -> Self {
-        Self { cert: Some(cert), cert_key: Some(key), ..self.clone() }
+        let flags = self.flags.iter().map(String::as_str).filter(|flag| *flag != "api-key-file").chain(["cert"]);
+        Self { cert: Some(cert), cert_key: Some(key), flags: flags.map(str::to_owned).collect(), ..self.clone() }
     }
 
     /// The settings in use: flags and variables over the selected context.
@@ -189,16 +190,24 @@ impl Global {
 
     /// The settings in use, and the name of the context that they are based on.
     pub(crate) fn settings_and_context(&self) -> Result<(Context, Option<String>), CliError> {
+        if self.context.is_none() {
+            variables::CONTEXT.read()?;
+        }
         Ok(self.overrides().resolve()?)
     }
 
-    /// Refuses an empty variable that would weaken the checks of a client, unless its flag is given.
+    /// Refuses an empty variable that would weaken the checks of a client or send its calls elsewhere, unless its flag is given.
     pub(crate) fn check_trust_variables(&self) -> Result<(), CliError> {
-        if self.trust_dir.is_none() {
-            variables::TRUST_DIR.read()?;
-        }
-        if !self.known_only {
-            variables::KNOWN_ONLY.read()?;
+        for (variable, is_given) in [
+            (variables::TRUST_DIR, self.trust_dir.is_some()),
+            (variables::KNOWN_ONLY, self.known_only),
+            (variables::ENDPOINTS, !self.endpoints.is_empty() || self.has_flag("context")),
+            (variables::LEDGER, self.has_flag("ledger")),
+            (variables::AS, self.act_as.is_some()),
+        ] {
+            if !is_given {
+                variable.read()?;
+            }
         }
         Ok(())
     }
@@ -208,24 +217,20 @@ impl Global {
         self.overrides().over(Context::default())
     }
 
-    /// The policy by which an archive is verified, and its origin: `given`, extended to the ledgers of the archive; or `inside`
-    /// the archive.
+    /// The user's policy, extended to the ledgers of an archive.
     pub(crate) fn archive_policy(
         &self,
-        inside: &Policy,
         extend: impl FnOnce(&Policy) -> Result<Policy, PolicyFileError>,
-    ) -> Result<(Policy, &'static str), CliError> {
+    ) -> Result<Policy, CliError> {
         let paths = self.settings()?.policy;
         let Some(path) = paths.first() else {
-            self.output().warn(
-            "no policy was given, so the embedded one is used: this proves integrity, but not who signed; pass --policy to \
-             check the signers too",
-        );
-            return Ok((inside.clone(), "inside"));
+            return Err(CliError::usage(
+                "no trust policy was given, and the one inside a backup or an archive proves nothing: whoever made it chose the keys",
+                "give --policy FILE with the cluster's default.policy, which every client has; if all copies are lost, see \
+                 --trust-embedded-policy",
+            ));
         };
-        let policy = extend(&policy_files::load(&paths)?)
-            .map_err(|source| CliError::Policy { path: path.clone(), source })?;
-        Ok((policy, "given"))
+        extend(&policy_files::load(&paths)?).map_err(|source| CliError::Policy { path: path.clone(), source })
     }
 
     fn overrides(&self) -> Overrides {

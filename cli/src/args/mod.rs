@@ -3,6 +3,7 @@
 mod admission;
 mod archive;
 mod artifacts;
+mod embedded_policy;
 mod encryption;
 mod format;
 mod global;
@@ -20,7 +21,8 @@ mod write;
 pub(crate) use admission::AdmissionArgs;
 pub(crate) use archive::ArchiveArgs;
 pub(crate) use artifacts::{ArtifactArgs, RecordArgs, hash_named, parse_attribute, parse_key_id};
-pub(crate) use encryption::{IdentityArgs, RecipientArgs};
+pub(crate) use embedded_policy::EmbeddedPolicyArgs;
+pub(crate) use encryption::{ConversionArgs, IdentityArgs, RecipientArgs};
 pub(crate) use format::{OutputFormat, RowFormat};
 pub(crate) use global::Global;
 pub(crate) use if_not_exists::IfNotExists;

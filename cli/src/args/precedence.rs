@@ -23,7 +23,7 @@ impl Global {
         self.has_flag("cert") || self.has_flag("cert-key")
     }
 
-    /// Refuses two flags that each say who is calling, and warns about two such variables.
+    /// Refuses flags, or else variables, that leave in doubt who is calling.
     pub(crate) fn check_one_identity(&self) -> Result<(), CliError> {
         if self.has_flag("api-key-file") && self.has_certificate_flag() {
             return Err(CliError::usage(
@@ -31,10 +31,8 @@ impl Global {
                 "give only one of them",
             ));
         }
-        let has_key = self.api_key_file.is_some() || quorate_context::variables::API_KEY.read()?.is_some();
-        if has_key && self.cert.is_some() && !self.has_certificate_flag() {
-            self.output()
-                .warn("the API key is not used, because QUORATE_CERT is set: unset it and QUORATE_CERT_KEY");
+        if !self.has_flag("api-key-file") && !self.has_certificate_flag() {
+            quorate_context::variables::check_identity()?;
         }
         Ok(())
     }

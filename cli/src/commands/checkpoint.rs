@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use quorate_client::files::write_atomically;
+use quorate_client::files::publish;
 use quorate_client::{CertifiedCheckpoint, CheckpointOptions, Error, Micros, TreeSize};
 use serde::Serialize;
 
@@ -84,7 +84,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         }
         let note = certified.note().to_string();
         if let Some(path) = &args.out {
-            write_atomically(path, note.as_bytes())?;
+            publish(path, note.as_bytes())?;
         }
         let document = Document {
             ledger: session.ledger_name.clone(),

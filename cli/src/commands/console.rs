@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use quorate_client::files::write_atomically;
+use quorate_client::files::publish;
 use quorate_context::policy_files;
 use quorate_core::name::{LedgerName, Origin};
 use quorate_core::policy::{Log, Policy};
@@ -59,7 +59,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     if let Some(path) = &args.export {
         let policy = exported_policy(global, policy_files::load(&settings.policy)?, ledger.as_ref())?;
         let page = quorate_gateway::console::single_file(&policy, ledger.as_ref(), args.relay.as_ref());
-        write_atomically(path, page.as_bytes())?;
+        publish(path, page.as_bytes())?;
         let file = path.display().to_string();
         let said = format!("the page is in {}\n", text::line(&file));
         return output.result("console", &Document { url: None, file: Some(file) }, |_| said);

@@ -87,7 +87,7 @@ fn erased_in_archive(
 ) -> Result<BTreeSet<(LogIndex, u32)>, CliError> {
     let Some(location) = archive.offline() else { return Ok(BTreeSet::new()) };
     let export = archive.read()?.export(location, &global.ledger_name()?)?;
-    let (policy, _) = global.archive_policy(export.policy(), |policy| export.policy_over(policy))?;
+    let policy = global.archive_policy(|policy| export.policy_over(policy))?;
     let proven = proven_erasures(&export, Some(&[policy]))?;
     if proven.unverified > 0 {
         session

@@ -3,8 +3,8 @@
 use std::io::BufWriter;
 use std::path::{Path, PathBuf};
 
+use quorate_files::{Draft, Readers};
 use quorate_range::{End, Format, Summary};
-use tempfile::NamedTempFile;
 
 use crate::args::{ArchiveArgs, Global, RowFormat, TimeRangeArgs, TrailArgs};
 use crate::error::{CliError, Exit};
@@ -67,11 +67,11 @@ impl Args {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let times = args.times.range()?;
     let proof = args.proof.clone().unwrap_or_else(|| range::proof_beside(&args.out));
-    let files = (Pending::create(&args.out, args.overwrite)?, Pending::create(&proof, args.overwrite)?);
-    if files.0.target == files.1.target {
+    let files = (begin(&args.out, args.overwrite)?, begin(&proof, args.overwrite)?);
+    if files.0.target() == files.1.target() {
         return Err(CliError::usage("--out and --proof name the same file", "leave out --proof"));
     }
-    let temporary = [&files.0, &files.1].map(|pending| pending.file.path().to_owned());
+    let temporary = [&files.0, &files.1].map(|draft| draft.path().to_owned());
     let _cleanup =
         on_termination(move || temporary.iter().for_each(|path| drop(std::fs::remove_file(path))))?;
     reading(global, &args.archive, async |session| {
@@ -82,7 +82,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             bar.set_length(total);
             bar.set_position(done);
         };
-        let writers = (BufWriter::new(files.0.file.as_file()), BufWriter::new(files.1.file.as_file()));
+        let writers = (BufWriter::new(files.0.file()), BufWriter::new(files.1.file()));
         let exported = tokio::select! {
             exported = Box::pin(quorate_range::export_trail(&trail, times, args.format(global), writers, progress)) => {
                 exported.map_err(CliError::from)
@@ -92,8 +92,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         bar.finish_and_clear();
         let summary = exported?;
         // The rows come last, so that new rows never lack their proof.
-        files.1.persist()?;
-        files.0.persist()?;
+        files.1.replace().map_err(CliError::io("write", &proof))?;
+        files.0.replace().map_err(CliError::io("write", &args.out))?;
         let membership = membership::save_beside(session, &proof).await;
         let exit = report(session, args, &proof, &summary)?;
         if let Some(file) = membership {
@@ -131,14 +131,7 @@ fn report(session: &Session, args: &Args, proof: &Path, summary: &Summary) -> Re
     Ok(Exit::Done)
 }
 
-/// A file that gets its name only when it is complete, and is removed otherwise.
-struct Pending {
-    file: NamedTempFile,
-    target: PathBuf,
-}
-
-impl Pending {
-    fn create(path: &Path, overwrite: bool) -> Result<Self, CliError> {
+fn begin(path: &Path, overwrite: bool) -> Result<Draft, CliError> {
         let existing = path.metadata().ok();
         let name = path
             .file_name()
@@ -158,16 +151,5 @@ impl Pending {
         let directory = path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."));
         let target =
             path.canonicalize().or_else(|_| directory.canonicalize().map(|directory| directory.join(name)));
-        let target = target.map_err(CliError::io("write", path))?;
-        let file = NamedTempFile::with_prefix_in(".quorate-export-", target.parent().unwrap_or(directory));
-        Ok(Self { file: file.map_err(CliError::io("write", path))?, target })
-    }
-
-    fn persist(self) -> Result<(), CliError> {
-        self.file.as_file().sync_all().map_err(CliError::io("write", &self.target))?;
-        self.file
-            .persist(&self.target)
-            .map_err(|failed| CliError::io("write", &self.target)(failed.error))?;
-        Ok(())
-    }
+    target.and_then(|target| Draft::new(&target, Readers::Owner)).map_err(CliError::io("write", path))
 }

@@ -174,7 +174,12 @@ fn admission_config(global: &Global, args: &AdmissionArgs) -> Result<Option<Admi
         })?,
         credentials: args.kubernetes_credentials.clone(),
         exempt: args.admission_exempt.clone(),
-        token_file: args.admission_token_file.clone(),
+        webhook_credential: args.webhook_credential().ok_or_else(|| {
+            CliError::usage(
+                "anyone could call the webhooks, and so use the pull secrets of any namespace",
+                "give --admission-token-file or --admission-webhooks (docs/admission.md)",
+            )
+        })?,
         listing_token_file: args.admission_listing_token_file.clone(),
         registry_mirrors: args.registry_mirrors.clone(),
     }))

@@ -1,10 +1,10 @@
 //! `quorate impact`: the artifacts and running Pods that an untrust or an advisory affects.
 
-use quorate_mirror::{Cell, Mirror, Snapshot, Subject};
+use quorate_mirror::{Cell, Snapshot, Subject};
 
 use super::sql::csv_line;
 use crate::args::{Global, RowFormat};
-use crate::copy::{self, LocalCopy};
+use crate::copy::LocalCopy;
 use crate::error::{CliError, Exit};
 use crate::output::impact::{Document, table};
 use crate::output::{Table, text};
@@ -21,9 +21,10 @@ document that cannot be read. A subject does not have to be untrusted: the colum
 it is. A package URL without a version stands for all versions. A component counts at any depth.
 STATUS is the verdict of `quorate authenticate` for the artifact.
 
-The command searches every SBOM through the verified copy that `quorate sql` keeps, so the result is
+The command searches every SBOM through a verified copy of the records of artifacts, so the result is
 complete as of the checkpoint that it names. It also counts the artifacts that have no SBOM. It exits
-with code 0 whether or not anything is affected, and with code 4 for an unknown advisory.
+with code 0 whether or not anything is affected, with code 4 for an unknown advisory, and with code 1
+if a document that cannot be read may list a subject.
 
   quorate impact
   quorate impact 'pkg:maven/org.apache.logging.log4j/log4j-core@>=2.0,<2.15'
@@ -71,8 +72,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let gateway = args.gateway.client(global.timeout)?;
     let is_csv = args.format.is_some() || global.output.rows() == Some(RowFormat::Csv);
     online(global, async |session| {
-        let mirror = Mirror::open(&args.copy.target(session).await?).await?;
-        let mut snapshot = copy::snapshot(session, mirror).await?;
+        let mut snapshot = args.copy.artifacts(session).await?;
         let impact = snapshot.impact(&subjects).await?;
         let unmatched: Vec<_> = impact.unmatched.iter().map(|position| &subjects[*position]).collect();
         require_advisories(session, &mut snapshot, &unmatched).await?;
@@ -91,6 +91,14 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         document.warn(session.output);
         if is_csv {
             session.output.hint(&summary(&document));
+        }
+        // Without a subject, the unreadable documents are themselves part of the result.
+        if result.is_ok() && !subjects.is_empty() && !document.impact.unreadable.is_empty() {
+            let unread = text::count(document.impact.unreadable.len(), "document");
+            return Err(CliError::failed(
+                format!("the result may be incomplete, because {unread} could not be searched"),
+                "treat the artifacts in the warnings as affected, or store their documents again",
+            ));
         }
         result
     })

@@ -87,12 +87,11 @@ that holds untrusts cannot be dropped. If the command is interrupted, run it aga
     /// Verify an archived ledger offline, and optionally look up a key or a receipt in it
     #[command(after_help = "\
 Recomputes every root and tile from the leaves, and checks that the ledger is frozen at this size.
-Without --policy, the policy stored with the archived ledger is used, which proves integrity but not
-who signed it.
+The signers must satisfy your policy.
 
   quorate ledger verify /archive/builds-2025 --policy default.policy
-  quorate ledger verify /archive/builds-2025 --key greeting
-  quorate ledger verify /archive/builds-2025 --receipt old.tlog-proof")]
+  quorate ledger verify /archive/builds-2025 --policy default.policy --key greeting
+  quorate ledger verify /archive/builds-2025 --policy default.policy --receipt old.tlog-proof")]
     Verify(archive::VerifyArgs),
 }
 

@@ -111,7 +111,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             Ok((key.id()?, keep(&key, &path)?, account, session.client.cluster().to_string()))
         })?,
     };
-    if variables::CERT.read()?.is_some() {
+    if variables::CERT.read().is_ok_and(|path| path.is_some()) {
         global.output().warn(
             "other commands will not use this login while QUORATE_CERT is set: unset it and QUORATE_CERT_KEY",
         );

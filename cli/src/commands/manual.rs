@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use quorate_client::files::create_directory;
+use quorate_client::files::create_public_directory;
 
 use crate::error::{CliError, Exit};
 
@@ -17,7 +17,7 @@ pub(crate) struct Args {
 
 /// `cli` is the whole command line.
 pub(crate) fn run(args: &Args, cli: clap::Command) -> Result<Exit, CliError> {
-    create_directory(&args.out)?;
+    create_public_directory(&args.out)?;
     clap_mangen::generate_to(cli, &args.out).map_err(CliError::io("write manual pages to", &args.out))?;
     Ok(Exit::Done)
 }

@@ -4,7 +4,6 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use quorate_client::files::write_atomically;
 use quorate_client::{Hash, Policy};
 use quorate_context::policy_files;
 use quorate_core::policy::PolicyFileError;
@@ -182,7 +181,7 @@ fn export(
         if if_not_exists.finds_text(path, &policy.to_string(), next)? {
             IfNotExists::report_unchanged(global.output(), path.display());
         } else {
-            write_atomically(path, &policy.to_bytes())?;
+            quorate_client::files::publish(path, &policy.to_bytes())?;
         }
     }
     let document = Exported {

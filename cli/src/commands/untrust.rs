@@ -1,6 +1,5 @@
 //! `quorate untrust` and `quorate unsupport`: record another status for artifacts, and show what that stops.
 
-use quorate_mirror::Mirror;
 use quorate_notary::rule::AdvisoryRange;
 use quorate_notary::{Artifacts, Claim, Record, Status};
 use quorate_time::clock::Stopwatch;
@@ -8,7 +7,7 @@ use serde::Serialize;
 
 use super::notarize::{LISTED, report};
 use crate::args::{ArtifactArgs, Global, RecordArgs};
-use crate::copy::{self, LocalCopy};
+use crate::copy::LocalCopy;
 use crate::error::{CliError, Exit};
 use crate::output::impact::{Document, component, short_digest};
 use crate::output::{Table, text};
@@ -46,7 +45,8 @@ later. A range belongs to an advisory, and `quorate advisory withdraw ID` lifts 
 A package URL without a version is an error; NAME@* covers all versions.
 
 If no ledger is chosen, and the artifacts are unknown in the ledger default, the command fails if
-another ledger knows them or holds all the records. --ledger default overrides that.
+another ledger knows them or holds all the records. If it cannot find that out in a few seconds, it
+writes to default and exits with code 1. --ledger default skips the search.
 
 After the write, the command prints what it stops, if that takes at most a few seconds to find out.
 It warns if nothing in the ledger matches. `quorate impact` prints the complete report.
@@ -117,9 +117,9 @@ async fn run(global: &Global, session: &Session, args: &Args, status: Status) ->
             "put that information in --reason",
         ));
     }
-    request.require_right_ledger(session, &args.copy).await?;
+    let choice = request.require_right_ledger(session, &args.copy).await?;
     if args.dry_run {
-        return dry_run(session, args, request).await;
+        return dry_run(session, args, request).await.and_then(|_| choice.conclude());
     }
     let recorded = record(session, &artifacts, status, &claim).await?;
     let elapsed = watch.elapsed();
@@ -138,7 +138,7 @@ async fn run(global: &Global, session: &Session, args: &Args, status: Status) ->
         session.output.text(&stops(document, "stops", LISTED)).ok();
     }
     additions.impact.iter().for_each(|document| document.warn(session.output));
-    Ok(Exit::Done)
+    choice.conclude()
 }
 
 async fn record(
@@ -156,8 +156,7 @@ async fn record(
 }
 
 async fn dry_run(session: &Session, args: &Args, request: Request) -> Result<Exit, CliError> {
-    let mirror = Mirror::open(&args.copy.target(session).await?).await?;
-    let document = request.before_write(session, copy::snapshot(session, mirror).await?).await?;
+    let document = request.before_write(session, args.copy.artifacts(session).await?).await?;
     session.output.result("impact", &document, |document| stops(document, "would stop", usize::MAX))?;
     document.warn(session.output);
     session.output.hint("nothing was written; to record it, leave out --dry-run");

@@ -1,11 +1,11 @@
 //! `quorate where-used`: the artifacts that contain a package.
 
-use quorate_mirror::{Mirror, PackageQuery, Subject, Usage};
+use quorate_mirror::{PackageQuery, Subject, Usage};
 use quorate_notary::PackageRange;
 use serde::Serialize;
 
 use crate::args::Global;
-use crate::copy::{self, LocalCopy};
+use crate::copy::LocalCopy;
 use crate::error::{CliError, Exit};
 use crate::output::impact::AWAITS_ACCEPTANCE;
 use crate::output::profile::Concern;
@@ -16,7 +16,7 @@ use crate::session::online;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Searches every SBOM that was attached with `notarize --sbom` or stored with `attest`, unless it is
-retracted, through the verified copy that `quorate sql` keeps. It follows components that have SBOMs
+retracted, through a verified copy of the records of artifacts. It follows components that have SBOMs
 of their own. A package URL matches the spellings of other tools too, and every version if it has
 none. STATUS is the verdict of `quorate authenticate` for the artifact. Exits with code 4 if no
 artifact contains the package, or 1 if none was found but an SBOM could not be searched.
@@ -88,8 +88,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             CliError::usage(format!("{:?} does not name a package", args.package), next)
         })?;
     online(global, async |session| {
-        let mirror = Mirror::open(&args.copy.target(session).await?).await?;
-        let mut snapshot = copy::snapshot(session, mirror).await?;
+        let mut snapshot = args.copy.artifacts(session).await?;
         let uses = snapshot.uses(subject).await?;
         let checkpoint = &snapshot.updated.checkpoint;
         for document in &uses.unreadable {

@@ -20,6 +20,10 @@ impl From<Error> for CliError {
                 error,
                 "name a suite as apt://DIR/dists/SUITE, or a yum repository as yum://DIR; DIR may be an https URL",
             ),
+            Error::KeyringNeeded { .. } => Self::usage(
+                error,
+                "give the publisher's public key with --keyring FILE, or vouch for the metadata with --no-signature-check",
+            ),
             Error::RepositorySignature { .. } => Self::unverified(
                 error,
                 "check that --keyring has the publisher's current key, and that the mirror is complete and up to date",
@@ -137,6 +141,9 @@ fn git_error(error: &GitError) -> CliError {
     let (exit, next) = match error {
         GitError::Failed { .. } => {
             (Exit::Error, "`git -C PATH rev-parse REV` shows whether git knows the revision")
+        }
+        GitError::Ambiguous { .. } => {
+            (Exit::Usage, "write refs/tags/NAME for the tag, or refs/heads/NAME for the branch")
         }
         GitError::MissingSubmodule(_) => (Exit::Error, "`git submodule update --init` checks it out"),
         GitError::MissingHistory { .. } => (

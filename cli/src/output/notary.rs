@@ -64,10 +64,6 @@ fn is_warning(notice: &Notice) -> bool {
 
 fn message(notice: &Notice) -> String {
     match notice {
-        Notice::AmbiguousRevision { repository, message } => format!(
-            "git in {}: {message} Write refs/tags/NAME for the tag, refs/heads/NAME for the branch.",
-            repository.display()
-        ),
         Notice::UnversionedPackage(url) => format!("{url} has no version, and does not stand for all versions"),
         Notice::UnusedExclude(pattern) => {
             format!("--exclude '{pattern}' left nothing out: no file or directory has this name or path")
@@ -82,10 +78,6 @@ fn message(notice: &Notice) -> String {
         Notice::MissingIndex(directory) => {
             format!("the repository has no index in {}, so its packages are left out", text::line(directory))
         }
-        Notice::UnverifiedRepository(place) => format!(
-            "the signature of the metadata in {} is not verified; pass the repository's public key with --keyring FILE",
-            text::line(place)
-        ),
         Notice::ComponentsKept(count) => {
             format!("already recorded, and left unchanged: {}", text::count(*count, "component"))
         }

@@ -1,11 +1,11 @@
 //! A copy in an SQLite file.
 
-use std::fs::{DirBuilder, File, TryLockError};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_client::files::FileError;
+use quorate_client::files::{FileError, create_directory};
+use quorate_files::Readers;
 use rusqlite::types::{Assign, ValueRef};
 use rusqlite::{Connection, OpenFlags, OptionalExtension as _, Statement, ToSql, params_from_iter};
 
@@ -36,17 +36,9 @@ impl Sqlite {
     /// Creates the file if necessary, readable only by its owner.
     pub(crate) async fn open(path: &Path) -> Result<Self, Error> {
         if let Some(directory) = path.parent() {
-            let created = DirBuilder::new().recursive(true).mode(0o700).create(directory);
-            created.map_err(FileError::io("create", directory))?;
+            create_directory(directory)?;
         }
-        let open = |path: &Path| {
-            File::options()
-                .append(true)
-                .create(true)
-                .mode(0o600)
-                .open(path)
-                .map_err(FileError::io("open", path))
-        };
+        let open = |path: &Path| quorate_files::options(Readers::Owner).open(path).map_err(FileError::io("open", path));
         drop(open(path)?);
         let lock_path = path.with_added_extension("lock");
         // An absolute path is never taken for a URI or for `:memory:`.

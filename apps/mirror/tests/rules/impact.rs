@@ -55,7 +55,7 @@ impl Sample {
 
     pub(crate) async fn impact(&self, subjects: &[&str]) -> Impact {
         let subjects: Vec<_> = subjects.iter().map(|it| Subject::parse(it).unwrap()).collect();
-        let mut impact = self.snapshot("copy.db").await.impact(&subjects).await.unwrap();
+        let mut impact = self.artifacts().await.impact(&subjects).await.unwrap();
         let names = impact.artifacts.iter_mut().map(|it| &mut it.name);
         for name in names.chain(impact.unreadable.iter_mut().map(|it| &mut it.name)).flatten() {
             *name = file_name(name).to_owned();
@@ -155,7 +155,9 @@ async fn a_copy_of_an_earlier_release_is_indexed_with_its_source_packages() {
     ] {
         Connection::open(sample.path("copy.db")).unwrap().execute_batch(earlier).unwrap();
         sample.open("copy.db").await.verify(&sample.ledger).await.unwrap();
-        let impact = sample.impact(&["pkg:deb/debian/zlib@<2"]).await;
+        // A search also works in a copy of everything.
+        let subjects = [Subject::parse("pkg:deb/debian/zlib@<2").unwrap()];
+        let impact = sample.snapshot("copy.db").await.impact(&subjects).await.unwrap();
         assert_eq!(impact.artifacts[0].findings[0].matched_as.as_deref(), Some("pkg:deb/debian/zlib@1-1"));
     }
     let snapshot = sample.snapshot("copy.db").await;
@@ -171,10 +173,14 @@ async fn an_erasure_removes_only_the_components_that_no_other_sbom_lists() {
     sample.build("one", Some(erased.clone())).await;
     sample.build("two", Some(sbom(&["pkg:npm/shared@1.0.0"]))).await;
     assert_eq!(names(&sample.impact(&["pkg:npm/shared"]).await), "one two");
+    sample.snapshot("copy.db").await;
     let part = format!("sbom/{}/0", sha256(&[erased.to_string().as_bytes()]));
     sample.commit(Transaction::new().erase(part, Revision::FIRST)).await;
     let impact = sample.impact(&["pkg:npm/shared"]).await;
     assert_eq!((names(&impact).as_str(), impact.unreadable[0].name.as_deref()), ("two", Some("one")));
-    assert!(!String::from_utf8_lossy(&fs::read(sample.path("copy.db")).unwrap()).contains("secret-name"));
+    sample.snapshot("copy.db").await;
+    for file in ["artifacts.db", "copy.db"] {
+        assert!(!String::from_utf8_lossy(&fs::read(sample.path(file)).unwrap()).contains("secret-name"), "{file}");
+    }
     sample.open("copy.db").await.verify(&sample.ledger).await.unwrap();
 }

@@ -6,6 +6,7 @@ mod impact;
 mod migration;
 mod queries;
 mod sample;
+mod scope;
 mod statuses;
 mod trails;
 mod verification;

@@ -81,6 +81,12 @@ impl Sample {
         Mirror::open(&Target::Sqlite(self.path(file))).await.unwrap()
     }
 
+    /// Brings the copy of only the artifacts up to date.
+    pub(crate) async fn artifacts(&self) -> Snapshot {
+        let copy = Mirror::open_for_artifacts(&Target::Sqlite(self.path("artifacts.db"))).await.unwrap();
+        copy.snapshot(&self.ledger, &|_, _| {}).await.unwrap()
+    }
+
     /// Brings a copy up to date.
     pub(crate) async fn snapshot(&self, file: &str) -> Snapshot {
         self.open(file).await.snapshot(&self.ledger, &|_, _| {}).await.unwrap()

@@ -36,7 +36,7 @@ impl Sample {
             let path = [it.path, vec![it.component]].concat().join(" > ");
             format!("{} {} {path}", file_name(&it.name.unwrap()), it.status)
         };
-        let uses = self.snapshot("copy.db").await.where_used(&query).await.unwrap();
+        let uses = self.artifacts().await.where_used(&query).await.unwrap();
         uses.found.into_iter().map(describe).collect()
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_client::files::create_directory;
+use quorate_client::files::create_public_directory;
 use quorate_client::{CertifiedCheckpoint, Client, Hash, LogIndex};
 use quorate_verdict::gate::{Action, ApprovalRule, Components, Endorsement, decide};
 use quorate_verdict::rule::{Concern, Contents, Profile};
@@ -219,7 +219,7 @@ impl Notary {
         authentication: &Authentication,
         directory: &Path,
     ) -> Result<(), Error> {
-        create_directory(directory)?;
+        create_public_directory(directory)?;
         let mut by_index: BTreeMap<LogIndex, BTreeSet<String>> = BTreeMap::new();
         for finding in &authentication.findings {
             if let Some((index, _)) = finding.assessment.written {

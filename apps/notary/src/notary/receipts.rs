@@ -3,13 +3,13 @@
 //! A transaction about many artifacts has one receipt, with all their records. Whoever gets one artifact should get a
 //! receipt for it alone: the same leaf, checkpoint and signatures, and one operation with its own inclusion path.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use quorate_client::files::FileError;
 use quorate_client::{Hash, LogIndex, Receipt, VerifiedReceipt};
 use quorate_core::answer::{Contents, Meta, RevealedOperation, TransactionProof};
 use quorate_core::entry::Operation;
+use quorate_files::{Draft, Readers};
 
 use super::handle::Notary;
 use crate::error::Error;
@@ -39,7 +39,8 @@ pub(super) fn save_receipts(directory: &Path, receipt: &Receipt, keys: &[String]
         };
         let file = receipt_file(directory, key);
         let single = with_one_operation(receipt, &path, revealed);
-        fs::write(&file, single.to_string()).map_err(FileError::io("write receipt", &file))?;
+        let write = || Draft::new(&file, Readers::Everyone)?.with(single.to_string().as_bytes())?.replace_unsynced();
+        write().map_err(FileError::io("write receipt", &file))?;
         saved += 1;
     }
     Ok(saved)

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures::StreamExt as _;
-use quorate_client::files::create_directory;
+use quorate_client::files::create_public_directory;
 use quorate_client::{
     CertifiedCheckpoint, Committed, Error as ClientError, Hash, LogIndex, Micros, Revision, TreeSize,
 };
@@ -80,7 +80,7 @@ impl Notary {
         }
         let marks_indexed = self.index_withdrawals(&operation.change).await?;
         if let Some(directory) = operation.receipt_dir {
-            create_directory(directory)?;
+            create_public_directory(directory)?;
         }
         let progress = Progress::start(&*self.observer, Stage::Writing(status), all.len());
         let (mut recorded, mut kept) = (Recorded::new(artifacts, status), BTreeSet::new());

@@ -10,6 +10,8 @@ use quorate_verdict::{Artifact, Identity, Kind, Package, hash_list};
 use super::digest::{self, Found};
 use super::exclude::Excludes;
 use super::parse::Source;
+#[cfg(feature = "repositories")]
+use super::repository::{RepositoryPlace, Signers};
 use super::unchecked::{Unchecked, uncovered};
 use super::{folder, git};
 use crate::error::{Error, SourceError};
@@ -42,7 +44,7 @@ pub(crate) fn collect(sources: &[Source], excluded: &[String]) -> Result<Collect
         match source {
             Source::Path(path) => collected.path(path, &mut excludes)?,
             Source::Commits { repository, revision, all } => {
-                let mut commits = git::commits(repository, revision, *all, &mut collected.warnings)?;
+                let mut commits = git::commits(repository, revision, *all)?;
                 // The wrapper's key takes a walk through the history, which is too slow for each commit of a range.
                 for commit in commits.iter_mut().filter(|_| !all) {
                     commit.aliases.extend(git::key_of_wrapper(repository, commit).map(Identity::Digest));
@@ -61,15 +63,13 @@ pub(crate) fn collect(sources: &[Source], excluded: &[String]) -> Result<Collect
             #[cfg(feature = "images")]
             Source::Image(place) => collected.found.extend(place.read()?.into_iter().map(Found::Ready)),
             #[cfg(feature = "repositories")]
-            Source::Repository(place) => {
-                let packages = place.read(None, &mut collected.warnings)?;
-                collected.found.extend(packages.into_iter().map(Found::Ready));
-            }
+            Source::Repository(place) => collected.repository(place, Signers::Unknown)?,
             #[cfg(feature = "repositories")]
             Source::SignedRepository(place, keyring) => {
-                let packages = place.read(Some(keyring), &mut collected.warnings)?;
-                collected.found.extend(packages.into_iter().map(Found::Ready));
+                collected.repository(place, Signers::Keyring(keyring))?
             }
+            #[cfg(feature = "repositories")]
+            Source::UncheckedRepository(place) => collected.repository(place, Signers::Unchecked)?,
             Source::Package(package) => collected.package(package, None),
             Source::BuiltPackage { package, source } => collected.package(package, Some(source)),
             Source::Components(path) => collected.components(path)?,
@@ -176,6 +176,13 @@ impl Collected {
             self.warnings.push(Notice::UnversionedPackage(artifact.name.clone()));
         }
         self.found.push(Found::Ready(artifact));
+    }
+
+    #[cfg(feature = "repositories")]
+    fn repository(&mut self, place: &RepositoryPlace, signers: Signers<'_>) -> Result<(), Error> {
+        let packages = place.read(signers, &mut self.warnings)?;
+        self.found.extend(packages.into_iter().map(Found::Ready));
+        Ok(())
     }
 
     fn components(&mut self, path: &Path) -> Result<(), Error> {

@@ -38,12 +38,15 @@ pub enum Source {
     /// Container images.
     #[cfg(feature = "images")]
     Image(ImagePlace),
-    /// The packages that an apt or yum repository lists.
+    /// The packages that an apt or yum repository lists. It must be on this machine, and not be signed.
     #[cfg(feature = "repositories")]
     Repository(RepositoryPlace),
     /// The same, from metadata that must be signed by a key of the keyring. Reading it needs `gpgv`.
     #[cfg(feature = "repositories")]
     SignedRepository(RepositoryPlace, Keyring),
+    /// The same, from any metadata, whose signature is ignored.
+    #[cfg(feature = "repositories")]
+    UncheckedRepository(RepositoryPlace),
     /// A package that is identified by its URL.
     Package(Package),
     /// A package whose URL also names its source package, as in `?upstream=openssl`.

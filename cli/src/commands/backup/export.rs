@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::destination;
 use super::verify::leaves;
-use crate::args::{Global, IdentityArgs, RecipientArgs};
+use crate::args::{ConversionArgs, EmbeddedPolicyArgs, Global};
 use crate::error::{CliError, Exit};
 
 /// Convert a backup to open formats: JSON lines, tiles and checkpoints
@@ -28,10 +28,10 @@ pub(super) struct ExportArgs {
     out: PathBuf,
 
     #[command(flatten)]
-    identities: IdentityArgs,
+    keys: ConversionArgs,
 
     #[command(flatten)]
-    recipients: RecipientArgs,
+    embedded: EmbeddedPolicyArgs,
 }
 
 /// Convert an export back to a backup
@@ -47,10 +47,7 @@ pub(super) struct ImportArgs {
     to: Location,
 
     #[command(flatten)]
-    identities: IdentityArgs,
-
-    #[command(flatten)]
-    recipients: RecipientArgs,
+    keys: ConversionArgs,
 }
 
 /// The documents `exported` and `imported`.
@@ -64,13 +61,10 @@ struct Document {
 
 /// Verifies the backup first, so that nothing wrong is passed on.
 pub(super) fn export(global: &Global, args: &ExportArgs) -> Result<Exit, CliError> {
-    let recipients = args.recipients.read()?;
-    let archive = args.identities.open(&args.from, global.output())?;
-    if archive.is_encrypted() && recipients.is_none() {
-        global.output().warn("the backup is encrypted, but the export will not be: --recipient encrypts it");
-    }
+    let archive = args.keys.identities.open(&args.from, global.output())?;
+    let recipients = args.keys.recipients(global.output())?;
     let extend = |policy: &_| archive.policy_over(policy);
-    let (policy, _) = global.archive_policy(&archive.manifest().policy, extend)?;
+    let (policy, _) = args.embedded.choose(global, &archive.manifest().policy, extend)?;
     let total = leaves(&archive);
     let bar = global.output().progress_bar("exporting", usize::try_from(total).unwrap_or(usize::MAX));
     archive.verify(&policy, |_| {})?;
@@ -89,7 +83,7 @@ pub(super) fn export(global: &Global, args: &ExportArgs) -> Result<Exit, CliErro
 pub(super) fn import(global: &Global, args: &ImportArgs) -> Result<Exit, CliError> {
     let output = global.output();
     let bar = output.progress_bar("importing", 0);
-    let (identities, recipients) = (args.identities.read()?, args.recipients.read()?);
+    let (identities, recipients) = (args.keys.identities.read()?, args.keys.recipients(output)?);
     let (storage, _cleanup) = destination::open(&args.to, output)?;
     let published =
         quorate_archive::import_with((&args.export, &identities), (storage, recipients), |done| {

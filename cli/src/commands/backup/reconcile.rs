@@ -53,7 +53,7 @@ pub(super) struct Args {
     #[arg(long, conflicts_with = "dry_run")]
     yes: bool,
 
-    /// Directory for a temporary, unencrypted copy of an export or a node [default: $TMPDIR]
+    /// Directory for a temporary copy of an export, or an unencrypted one of a node [default: $TMPDIR]
     #[arg(long, value_name = "DIR")]
     work_dir: Option<PathBuf>,
 
@@ -115,7 +115,7 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let output = global.output();
     let old_policy = policy_files::load(&args.old_policy)?;
     let parent = args.work_dir.clone().unwrap_or_else(std::env::temp_dir);
-    let work = tempfile::tempdir_in(&parent).map_err(CliError::io("create a directory in", &parent))?;
+    let work = quorate_files::temporary_dir(&parent).map_err(CliError::io("create a directory in", &parent))?;
     let copy = work.path().to_owned();
     let _cleanup = on_termination(move || drop(std::fs::remove_dir_all(&copy)))?;
     let source = args.open(global, &old_policy, work.path())?;
@@ -151,12 +151,14 @@ impl Args {
         if !path.join("export.json").is_file() {
             return self.identities.open(&self.source, global.output());
         }
+        // The copy may outlive a crash, and the export may be encrypted.
+        let staging = quorate_archive::Identities::ephemeral();
         quorate_archive::import_with(
             (&path, &self.identities.read()?),
-            (Arc::new(Folder::new(work)), None),
+            (Arc::new(Folder::new(work)), staging.recipients().ok()),
             |_| {},
         )?;
-        Ok(Archive::open(work)?)
+        Ok(Archive::open(work)?.decrypt_with(staging)?)
     }
 }
 

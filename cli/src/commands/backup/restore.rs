@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use super::destination::discard_on_signal;
 use super::verify::leaves;
-use crate::args::{Global, IdentityArgs, NodesArgs};
+use crate::args::{EmbeddedPolicyArgs, Global, IdentityArgs, NodesArgs};
 use crate::commands::init::{RecoveryFiles, next_steps};
 use crate::error::{CliError, Exit};
 
@@ -44,6 +44,9 @@ pub(super) struct Args {
 
     #[command(flatten)]
     identities: IdentityArgs,
+
+    #[command(flatten)]
+    embedded: EmbeddedPolicyArgs,
 }
 
 /// The documents `restored` and, with more fields, `recovered`: a cluster that continues the history of another one.
@@ -80,7 +83,7 @@ struct Ledger {
 pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let archive = args.identities.open(&args.from, global.output())?;
     let extend = |policy: &_| archive.policy_over(policy);
-    let (policy, origin) = global.archive_policy(&archive.manifest().policy, extend)?;
+    let (policy, origin) = args.embedded.choose(global, &archive.manifest().policy, extend)?;
     let name = args.name.clone().unwrap_or_else(|| archive.manifest().cluster.name().to_owned());
     let total = usize::try_from(leaves(&archive)).unwrap_or(usize::MAX);
     let bar = global.output().progress_bar("restoring", total);

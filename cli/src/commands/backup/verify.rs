@@ -4,7 +4,7 @@ use quorate_archive::{Archive, VerifiedLedger};
 use quorate_archive_s3::Location;
 use serde::Serialize;
 
-use crate::args::{Global, IdentityArgs};
+use crate::args::{EmbeddedPolicyArgs, Global, IdentityArgs};
 use crate::error::{CliError, Exit};
 use crate::output::json::Checkpoint;
 use crate::output::{Table, time};
@@ -13,9 +13,8 @@ use crate::output::{Table, time};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Recomputes the file digests, the log roots from the leaves, the state roots from the operations, and
-the digests of the values, and checks them against the cosigned checkpoints. Without --policy, the
-policy stored in the backup is used, which proves integrity but not who signed the backup. Exits
-with code 10 if verification fails, or 1 if the location holds no backup.
+the digests of the values, and checks them against the cosigned checkpoints, whose signers must
+satisfy your policy. Exits with code 10 if verification fails, or 1 if the location holds no backup.
 
   quorate backup verify /backup/prod --policy default.policy")]
 pub(super) struct Args {
@@ -25,6 +24,9 @@ pub(super) struct Args {
 
     #[command(flatten)]
     identities: IdentityArgs,
+
+    #[command(flatten)]
+    embedded: EmbeddedPolicyArgs,
 }
 
 /// The document `backup_verified`.
@@ -59,7 +61,7 @@ struct Ledger {
 pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let archive = args.identities.open(&args.from, global.output())?;
     let extend = |policy: &_| archive.policy_over(policy);
-    let (policy, origin) = global.archive_policy(&archive.manifest().policy, extend)?;
+    let (policy, origin) = args.embedded.choose(global, &archive.manifest().policy, extend)?;
     let (output, leaves) = (global.output(), leaves(&archive));
     let bar = output.progress_bar("verifying", usize::try_from(leaves).unwrap_or(usize::MAX));
     let verified = archive.verify(&policy, |done| bar.inc(done))?;

@@ -53,7 +53,7 @@ impl Folder {
         create_directory(path)?;
         let path = path.canonicalize().map_err(CliError::io("use directory", path))?;
         let file = path.join(LOCK);
-        let lock = File::options().read(true).write(true).create(true).truncate(false).open(&file);
+        let lock = quorate_files::options(quorate_files::Readers::Owner).read(true).open(&file);
         let mut lock = lock.map_err(CliError::io("open", &file))?;
         match lock.try_lock() {
             Ok(()) => {}
@@ -159,7 +159,7 @@ impl Folder {
         let entries = fs::read_dir(&making).map_err(CliError::io("list", &making))?;
         for entry in entries {
             let entry = entry.map_err(CliError::io("list", &making))?;
-            fs::rename(entry.path(), self.path.join(entry.file_name()))
+            quorate_files::rename(&entry.path(), &self.path.join(entry.file_name()))
                 .map_err(CliError::io("move", entry.path()))?;
         }
         fs::remove_dir(&making).map_err(CliError::io("remove", &making))

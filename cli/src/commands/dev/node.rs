@@ -53,7 +53,7 @@ pub(super) struct End {
 impl NodeProcess {
     /// Starts `program server --config …`, in a process group of its own, so that Ctrl-C reaches only the parent.
     pub(super) fn start(program: &Path, node: DevNode, early_ends: u32) -> Result<Self, CliError> {
-        let log = File::options().create(true).append(true).open(&node.log);
+        let log = quorate_files::options(quorate_files::Readers::Owner).append(true).open(&node.log);
         let log = log.map_err(CliError::io("open", &node.log))?;
         let mut process = Command::new(program)
             .args(["server", "--until-stdin-closes", "--config"])

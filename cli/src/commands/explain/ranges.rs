@@ -1,9 +1,8 @@
 //! Expands a version range to the versions that the ledger knows, because a verdict is always about one version.
 
-use quorate_mirror::Mirror;
 use quorate_notary::{Artifacts, PackageRange, Source};
 
-use crate::copy::{self, LocalCopy};
+use crate::copy::LocalCopy;
 use crate::error::CliError;
 use crate::output::text;
 use crate::session::Session;
@@ -12,8 +11,7 @@ const MAX_VERSIONS: usize = 20;
 
 /// The versions in the range that are notarized or listed in an SBOM.
 pub(super) async fn known_versions(session: &Session, range: &PackageRange) -> Result<Artifacts, CliError> {
-    let mirror = Mirror::open(&LocalCopy::default().target(session).await?).await?;
-    let mut packages = copy::snapshot(session, mirror).await?.similar(&[range.package().name()]).await?;
+    let mut packages = LocalCopy::default().artifacts(session).await?.similar(&[range.package().name()]).await?;
     packages.retain(|package| range.coverage(package).is_covered());
     if packages.is_empty() {
         let package = text::shell_word(&range.package().to_string());

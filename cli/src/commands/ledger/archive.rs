@@ -11,7 +11,7 @@ use quorate_context::membership::Found;
 use quorate_context::policy_files;
 use serde::Serialize;
 
-use crate::args::{Global, IdentityArgs, KeyAs, RecipientArgs};
+use crate::args::{EmbeddedPolicyArgs, Global, IdentityArgs, KeyAs, RecipientArgs};
 use crate::commands::backup::{destination, show_progress};
 use crate::error::{CliError, Exit};
 use crate::membership::{MembershipArgs, unknown_signers};
@@ -49,6 +49,8 @@ pub(super) struct VerifyArgs {
     receipt: Option<PathBuf>,
     #[command(flatten)]
     identities: IdentityArgs,
+    #[command(flatten)]
+    embedded: EmbeddedPolicyArgs,
     /// Trust policy of a restored cluster that has erased values in this archive since; may be repeated
     #[arg(long, value_name = "FILE")]
     erasure_policy: Vec<PathBuf>,
@@ -117,7 +119,7 @@ pub(super) fn archive(
 pub(super) fn verify(global: &Global, args: &VerifyArgs) -> Result<Exit, CliError> {
     let key = args.key.as_deref().map(|key| args.key_as.encoding.decode(key)).transpose()?;
     let export = Export::open_in(args.dir.open()?)?.decrypt_with(args.identities.read()?);
-    let (policy, origin) = global.archive_policy(export.policy(), |policy| export.policy_over(policy))?;
+    let (policy, origin) = args.embedded.choose(global, export.policy(), |policy| export.policy_over(policy))?;
     let membership = find_membership(global, args, &export, &policy)?;
     let policy = policy_of_signers(args, &export, &membership)?.unwrap_or(&policy);
     let receipt =

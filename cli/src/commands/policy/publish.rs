@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_client::files::{read_text, write_atomically};
+use quorate_client::files::{read_text, publish};
 use quorate_client::{CheckpointOptions, MemoryTrust};
 use quorate_context::public::PublicLedger;
 use quorate_context::{ContextError, policy_files};
@@ -81,7 +81,7 @@ pub(super) fn run(
         if if_not_exists.finds_text(out, &file, "to replace it, leave out --if-not-exists")? {
             IfNotExists::report_unchanged(session.output, out.display());
         } else {
-            write_atomically(out, file.as_bytes())?;
+            publish(out, file.as_bytes())?;
         }
         let document = Document {
             ledger: ledger.clone(),

@@ -27,7 +27,7 @@ pub(super) async fn snapshot(
         None if latest.checkpoint().size.get() <= MAX_TEMPORARY_COPY => scratch,
         None => return Ok(None),
     };
-    let mirror = Mirror::open(&Target::Sqlite(file)).await?;
+    let mirror = Mirror::open_for_artifacts(&Target::Sqlite(file)).await?;
     Ok(Some(mirror.snapshot(&session.ledger, &|_, _| {}).await?))
 }
 
@@ -38,7 +38,7 @@ pub(super) async fn within<T: Send + 'static>(
     work: impl AsyncFnOnce(PathBuf) -> Result<Option<T>, CliError> + Send + 'static,
 ) -> Result<Option<T>, CliError> {
     let directory =
-        tempfile::tempdir().map_err(CliError::io("create a directory in", std::env::temp_dir()))?;
+        quorate_files::temporary_dir(&std::env::temp_dir()).map_err(CliError::io("create a directory in", std::env::temp_dir()))?;
     let (scratch, runtime) = (directory.path().join("copy.sqlite"), Handle::current());
     let (mut sender, receiver) = oneshot::channel();
     let run = move || {

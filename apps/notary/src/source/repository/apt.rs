@@ -76,6 +76,17 @@ fn signed_indexes(place: &Location, keyring: &Keyring) -> Result<(Location, Inde
     Err(place.unverified("it has neither InRelease nor Release.gpg"))
 }
 
+/// The files in which a signature over the indexes in `place` could be.
+pub(super) fn signature_files(place: &Location) -> Result<Vec<Location>, Error> {
+    let place = match place {
+        Location::Path(path) if path.as_os_str() == "-" => return Ok(Vec::new()),
+        _ => place.up(usize::from(place.is_file())),
+    };
+    let depth = below_dists(&place.names()).unwrap_or(0).max(1);
+    let files = |levels| ["InRelease", "Release.gpg"].map(|name| place.up(levels).join(name));
+    (0..depth).flat_map(files).collect()
+}
+
 /// How many of the names follow the last `dists`.
 fn below_dists(names: &[String]) -> Option<usize> {
     names.iter().rev().position(|name| name == "dists")

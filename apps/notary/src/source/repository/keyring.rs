@@ -3,11 +3,12 @@
 //! `gpgv` sees only the keys of the [`Keyring`], and never uses the network. Its exit code is 0 even for an expired or revoked key,
 //! so its status lines decide.
 
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::{fs, io};
 
 use quorate_client::files::read_list;
+use quorate_files::{Draft, Readers};
 
 use super::location::Location;
 use super::openpgp;
@@ -71,14 +72,15 @@ impl Keyring {
     }
 
     fn examine(&self, signatures: &[Vec<u8>], data: &[u8]) -> io::Result<Vec<Finding>> {
-        let home = tempfile::tempdir()?;
-        fs::write(home.path().join("data"), data)?;
+        let home = quorate_files::temporary_dir(&std::env::temp_dir())?;
+        let write = |name: &str, bytes: &[u8]| Draft::new(&home.path().join(name), Readers::Owner)?.with(bytes)?.replace_unsynced();
+        write("data", data)?;
         let mut findings = Vec::new();
         for signature in signatures {
-            fs::write(home.path().join("signature"), signature)?;
+            write("signature", signature)?;
             let mut finding = Finding::Unusable;
             for part in &self.parts {
-                fs::write(home.path().join("keyring"), part)?;
+                write("keyring", part)?;
                 let (has_succeeded, status) = gpgv(home.path())?;
                 finding = finding.max(interpret(has_succeeded, &status, data));
             }

@@ -11,7 +11,7 @@ use reqwest::Url;
 use super::checksum::Checksum;
 use crate::error::Error;
 use crate::source::compression::unpack;
-use crate::source::image::{download, fetch};
+use crate::source::image::{download, fetch, is_loopback};
 
 /// The limits for one file, as it is stored and after decompression.
 const MAX_STORED: usize = 256 << 20;
@@ -34,6 +34,14 @@ impl Location {
     /// Whether this names a single file, and not a directory.
     pub(super) fn is_file(&self) -> bool {
         matches!(self, Self::Path(path) if path == Path::new("-") || path.is_file())
+    }
+
+    /// Whether the files are read without crossing a network.
+    pub(super) fn is_local(&self) -> bool {
+        match self {
+            Self::Path(_) => true,
+            Self::Url(url) => is_loopback(url),
+        }
     }
 
     /// `name` can come from the metadata, so it must stay below this directory.

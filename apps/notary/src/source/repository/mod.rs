@@ -1,7 +1,7 @@
 //! The packages of an apt or yum repository, as its metadata lists them.
 //!
 //! With a [`Keyring`], every digest follows from a signature: only the signed bytes of `Release` or `repomd.xml` are parsed, and each
-//! index must match the checksum that they list. Without one, a notice says that the metadata is not verified.
+//! index must match the checksum that they list. Without one, only unsigned metadata on this machine is read.
 //!
 //! A package is downloaded only if the metadata has no SHA-256 for it, and it must then match its SHA-512. Packages are
 //! [components](crate::Kind::Component), so notarizing a repository again never lifts an untrust.
@@ -24,3 +24,4 @@ mod yum;
 pub use fuzz::fuzz_repository_metadata;
 pub use keyring::Keyring;
 pub use place::RepositoryPlace;
+pub(super) use place::Signers;

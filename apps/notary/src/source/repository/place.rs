@@ -17,19 +17,48 @@ pub enum RepositoryPlace {
     Yum(String),
 }
 
+/// How the metadata of a repository is authenticated.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Signers<'a> {
+    /// The metadata must be signed by one of these keys.
+    Keyring(&'a Keyring),
+    /// No key was given, so the metadata must be on this machine and have no signature.
+    Unknown,
+    /// The user vouches for it.
+    Unchecked,
+}
+
 impl RepositoryPlace {
-    pub(crate) fn read(
-        &self,
-        keyring: Option<&Keyring>,
-        notices: &mut Vec<Notice>,
-    ) -> Result<Vec<Artifact>, Error> {
+    pub(crate) fn read(&self, signers: Signers<'_>, notices: &mut Vec<Notice>) -> Result<Vec<Artifact>, Error> {
         let (Self::Apt(text) | Self::Yum(text)) = self;
         let location = Location::parse(text);
+        let keyring = match signers {
+            Signers::Keyring(keyring) => Some(keyring),
+            Signers::Unknown => self.require_own(&location).map(|()| None)?,
+            Signers::Unchecked => None,
+        };
         let packages = match self {
             Self::Apt(_) => apt::read(&location, keyring, notices)?,
             Self::Yum(_) => yum::read(&location, keyring)?,
         };
-        notices.extend(keyring.is_none().then(|| Notice::UnverifiedRepository(location.shown())));
         if packages.is_empty() { Err(location.error("it lists no package")) } else { Ok(packages) }
+    }
+
+    /// The absence of a signature proves nothing about a download, because whoever changes an index can also remove it.
+    fn require_own(&self, location: &Location) -> Result<(), Error> {
+        let needs_keyring = |why| Err(Error::KeyringNeeded { repository: location.shown(), why });
+        if !location.is_local() {
+            return needs_keyring("it is on another machine");
+        }
+        let signatures = match self {
+            Self::Apt(_) => apt::signature_files(location)?,
+            Self::Yum(_) => vec![location.join(yum::SIGNATURE)?],
+        };
+        for file in signatures {
+            if file.read()?.is_some() {
+                return needs_keyring("it is signed");
+            }
+        }
+        Ok(())
     }
 }

@@ -7,7 +7,7 @@ use quorate_verdict::Artifact;
 
 use super::listed::{Listed, artifacts};
 use super::location::Location;
-use super::place::RepositoryPlace;
+use super::place::{RepositoryPlace, Signers};
 use super::{apt, openpgp, release, yum};
 use crate::observer::Notice;
 
@@ -42,19 +42,43 @@ fn an_index_must_match_its_release_file_and_a_missing_one_is_reported() {
         let lines: String = paths.iter().map(|path| format!(" {digest} 1 {path}\n")).collect();
         fs::write(suite.path().join("Release"), format!("Suite: s\nSHA256:\n{lines}")).unwrap();
         RepositoryPlace::Apt(suite.path().display().to_string())
-            .read(None, notices)
+            .read(Signers::Unknown, notices)
             .map_err(|it| it.to_string())
     };
     fs::create_dir(suite.path().join("amd64")).unwrap();
     fs::write(suite.path().join("amd64/Packages"), paragraph()).unwrap();
     let mut notices = Vec::new();
     let found = read(&["amd64/Packages.xz", "amd64/Packages", "arm64/Packages"], &mut notices).unwrap();
-    let unverified = Notice::UnverifiedRepository(suite.path().display().to_string());
-    assert_eq!((found.len(), &notices), (1, &vec![Notice::MissingIndex("arm64".into()), unverified]));
+    assert_eq!((found.len(), &notices), (1, &vec![Notice::MissingIndex("arm64".into())]));
     assert!(read(&["arm64/Packages"], &mut notices).unwrap_err().contains("no Packages index"));
     assert!(read(&["../Packages"], &mut notices).unwrap_err().contains("leads out"));
     fs::write(suite.path().join("amd64/Packages"), paragraph().replace("AB", "CD")).unwrap();
     assert!(read(&["amd64/Packages"], &mut notices).unwrap_err().contains("SHA-256 is not"));
+}
+
+#[test]
+fn signed_or_remote_metadata_needs_a_keyring() {
+    let root = tempfile::tempdir().unwrap();
+    let part = root.path().join("dists/stable/main/binary-amd64");
+    fs::create_dir_all(&part).unwrap();
+    fs::create_dir(root.path().join("repodata")).unwrap();
+    fs::write(part.join("Packages"), paragraph()).unwrap();
+    let apt = RepositoryPlace::Apt(part.display().to_string());
+    let yum = RepositoryPlace::Yum(root.path().display().to_string());
+    let index = RepositoryPlace::Apt(part.join("Packages").display().to_string());
+    let refusal = |place: &RepositoryPlace| place.read(Signers::Unknown, &mut Vec::new()).unwrap_err().to_string();
+    assert_eq!(apt.read(Signers::Unknown, &mut Vec::new()).unwrap().len(), 1);
+    for (place, signature) in
+        [(&apt, "dists/stable/InRelease"), (&index, "dists/stable/Release.gpg"), (&yum, "repodata/repomd.xml.asc")]
+    {
+        fs::write(root.path().join(signature), "any signature").unwrap();
+        assert!(refusal(place).ends_with("because it is signed"), "{signature}");
+        assert_eq!(apt.read(Signers::Unchecked, &mut Vec::new()).unwrap().len(), 1);
+        fs::remove_file(root.path().join(signature)).unwrap();
+    }
+    // This is decided before any connection is made.
+    let remote = RepositoryPlace::Apt("https://mirror.invalid/dists/stable".to_owned());
+    assert!(refusal(&remote).ends_with("on another machine"));
 }
 
 #[test]

@@ -13,12 +13,14 @@ use super::listed::{Fields, Listed, artifacts};
 use super::location::Location;
 use crate::error::Error;
 
+pub(super) const SIGNATURE: &str = "repodata/repomd.xml.asc";
+
 pub(super) fn read(place: &Location, keyring: Option<&Keyring>) -> Result<Vec<Artifact>, Error> {
     let repomd = place.join("repodata/repomd.xml")?;
     let stored = repomd.read()?;
     let stored = stored.ok_or_else(|| repomd.error("it does not exist; name the repository's baseurl"))?;
     if let Some(keyring) = keyring {
-        let file = place.join("repodata/repomd.xml.asc")?;
+        let file = place.join(SIGNATURE)?;
         let signatures = file.read()?.ok_or_else(|| file.unverified("it does not exist"))?;
         keyring.verify(&file, &signatures, &stored)?;
     }

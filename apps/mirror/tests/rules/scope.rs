@@ -1,0 +1,22 @@
+//! The copy that searches for artifacts keep holds none of the ledger's other data.
+
+use quorate_client::Transaction;
+use quorate_mirror::{Mirror, Target};
+
+use crate::sample::Sample;
+
+#[tokio::test]
+async fn only_a_copy_for_sql_stores_the_keys_and_values_of_users() {
+    let sample = Sample::new().await;
+    let like_a_record = "ab".repeat(32);
+    sample.commit(Transaction::new().put("private-key", "private-value").put(like_a_record, "private-too")).await;
+    drop((sample.artifacts().await, sample.snapshot("copy.db").await));
+    for (file, is_stored) in [("artifacts.db", false), ("copy.db", true)] {
+        let bytes = std::fs::read(sample.path(file)).unwrap();
+        for text in ["private-key", "private-value", "private-too"] {
+            assert_eq!(String::from_utf8_lossy(&bytes).contains(text), is_stored, "{text} in {file}");
+        }
+    }
+    let refusal = Mirror::open(&Target::Sqlite(sample.path("artifacts.db"))).await.err().unwrap();
+    assert!(refusal.to_string().contains("only the records of artifacts"), "{refusal}");
+}
