@@ -50,7 +50,9 @@ class Quorate(Party):
         self.peer_ports = [port_of(addresses["peer"]) for addresses in listen.values()]
         if copy_of:
             require_free([*self.peer_ports, *map(port_of, [*self.endpoints, *self.http.values()])])
-        self.members = [Member(name, [*on_nodes, *under, program, "server", "--config", config], folder)
+        # Some benchmarks read the ledger's size from the metrics.
+        variables = {**os.environ, "QUORATE_METRICS__HIDE_PRIVATE_LEDGERS": "false"}
+        self.members = [Member(name, [*on_nodes, *under, program, "server", "--config", config], folder, variables)
                         for name, config in configs.items()]
         self.start()
         try:

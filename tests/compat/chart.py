@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks that values files written for the chart of 10e1df9 still have the same effect, and that the notes warn about them.
+"""Checks that correct values for earlier charts still have the same effect, and that Helm refuses every mistake in them.
 
 Usage: tests/compat/chart.py
 
@@ -13,16 +13,13 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 HERE = Path(__file__).resolve().parent
 CHART = HERE.parents[1] / "deploy/kubernetes/chart"
-VERSION = re.findall(r'^appVersion: "?([^"\s]+)', (CHART / "Chart.yaml").read_text(), re.MULTILINE)[0]
 
-# `helm template` omits the notes, and `helm install --dry-run` contacts a cluster in some versions of Helm. So a copy of the chart gets
-# this template, which also converts the manifests to JSON, because the standard library cannot read YAML.
+# A copy of the chart gets this template, which converts the manifests to JSON, because the standard library cannot read YAML.
 PROBE = """
 {{- $objects := list }}
 {{- range $name := splitList " " "TEMPLATES" }}
@@ -32,125 +29,62 @@ PROBE = """
 {{- end }}
 {{- end }}
 {{- end }}
-probe: {{ dict "objects" $objects "notes" (include (print .Template.BasePath "/NOTES.txt") .) | toJson }}
+probe: {{ toJson $objects }}
 """
 
-CLUSTER, OPERATOR, NODES = "QuorateCluster/books", "Deployment/books-operator", "StatefulSet/books"
-POD = "spec.template.spec"
-IMAGE = f"{POD}.containers.0.image"
-LEASE = {OPERATOR, "ServiceAccount/books-operator", "Role/books-operator-lease", "RoleBinding/books-operator-lease"}
-WITH_OPERATOR = LEASE | {CLUSTER, "Role/books-operator", "RoleBinding/books-operator"}
-ONLY_OPERATOR = LEASE | {"ClusterRole/books-operator", "ClusterRoleBinding/books-operator"}
-WITHOUT_OPERATOR = {NODES, "Service/books", "PodDisruptionBudget/books", "NetworkPolicy/books"}
-
-
-@dataclass(frozen=True)
-class Case:
-    """What a file in chart/ installs. A field that is None must be absent. Each warning is given by how it begins."""
-
-    objects: set[str]
-    fields: dict[tuple[str, str], object]
-    warnings: list[str]
-
-
-CASES = {
-    "plain.yaml": Case(
-        WITH_OPERATOR,
-        {
-            (CLUSTER, "spec.version"): "1.10",
-            (CLUSTER, "spec.members"): 5,
-            (CLUSTER, "spec.ledgers"): ["orders"],
-            (OPERATOR, IMAGE): "registry.example/quorate-operator:1.10",
-            (OPERATOR, "spec.replicas"): 1,
-        },
-        [],
-    ),
-    "unknown-keys.yaml": Case(
-        WITH_OPERATOR,
-        {
-            (CLUSTER, "spec.members"): 3,
-            (CLUSTER, "spec.replicas"): None,
-            (CLUSTER, "spec.storage"): {"size": "20Gi"},
-            (CLUSTER, "spec.access.principals"): [{"name": "app", "grants": [{"role": "writer", "ledger": "default"}]}],
-            (OPERATOR, IMAGE): f"registry.example/quorate-operator:{VERSION}",
-            (OPERATOR, f"{POD}.containers.0.resources"): {"requests": {"cpu": "50m", "memory": "64Mi"}},
-        },
-        [
-            "nameOverride is unknown: correct or remove it",
-            "ingress is unknown",
-            "cluster.replicas is unknown",
-            "cluster.storage.class is unknown",
-            "cluster.access.principals[0].comment is unknown",
-            "operator.pullPolicy is unknown",
-            "operator.resources.limit is unknown",
-        ],
-    ),
-    "statefulset.yaml": Case(
-        WITHOUT_OPERATOR,
-        {
-            (NODES, IMAGE): "registry.example/quorate:1.5",
-            (NODES, "spec.replicas"): 5,
-            (NODES, f"{POD}.nodeSelector"): None,
-            (NODES, "spec.volumeClaimTemplates.0.spec.storageClassName"): "1",
-            (NODES, "spec.volumeClaimTemplates.0.spec.resources.requests.storage"): "20Gi",
-        },
-        [
-            "cluster.backup needs the operator, and has no effect on a StatefulSet: remove it",
-            "cluster.ledgers needs the operator",
-            "cluster.placement.nodeSelector.ledger must be of type string",
-            "cluster.storage.storageClassName must be of type string",
-            "cluster.version was read as the number 1.5,",
-            "operator.imagePullSecrets must be an array whose items are of type object",
-        ],
-    ),
-    "numeric-tags.yaml": Case(
-        WITH_OPERATOR,
-        {(CLUSTER, "spec.version"): "2", (OPERATOR, IMAGE): "registry.example/quorate-operator:1.1"},
-        [
-            "cluster.version was read as the number 2, which may not be the tag that you wrote: put it in quotes",
-            "operator.version was read as the number 1.1,",
-        ],
-    ),
-    "loose-types.yaml": Case(
-        WITH_OPERATOR,
-        {(CLUSTER, "spec.origin"): "2026", (CLUSTER, "spec.version"): VERSION, (OPERATOR, "spec.replicas"): None},
-        [
-            "cluster.origin must be of type string",
-            "cluster.version was read as the number 0,",
-            "operator.install must be of type boolean",
-            "operator.replicas must be of the form",
-        ],
-    ),
-    "operator-only.yaml": Case(
-        ONLY_OPERATOR,
-        {(OPERATOR, IMAGE): f"registry.example/quorate-operator:{VERSION}"},
-        ["cluster.members must be", "cluster.storage must be", "cluster.size is unknown", "gateway.enabled needs nodes"],
-    ),
-    "shared.yaml": Case(
-        WITHOUT_OPERATOR,
-        {(NODES, IMAGE): f"registry.example/quorate:{VERSION}", (NODES, "spec.replicas"): 3},
-        [
-            "gateway.enabled needs a choice of protocol",
-            "gateway.className is unknown",
-            "admission.enabled needs a policy",
-            "monitoring must be of type object",
-            "cluster.pods must be of type object",
-        ],
-    ),
+CLUSTER, OPERATOR = "QuorateCluster/books", "Deployment/books-operator"
+# What chart/plain.yaml installs.
+OBJECTS = {CLUSTER, OPERATOR, "ServiceAccount/books-operator"}
+OBJECTS |= {f"{kind}/books-operator{suffix}" for kind in ["Role", "RoleBinding"] for suffix in ["", "-lease"]}
+FIELDS = {
+    (CLUSTER, "spec.version"): "1.10",
+    (CLUSTER, "spec.members"): 5,
+    (CLUSTER, "spec.ledgers"): ["orders"],
+    (OPERATOR, "spec.template.spec.containers.0.image"): "registry.example/quorate-operator:1.10",
+    (OPERATOR, "spec.replicas"): 1,
 }
 
-# These never gave a working installation, or configure a component that the chart of 10e1df9 lacks.
+# The other files in chart/, which earlier charts installed in part, and what the error must name.
+REFUSED_FILES = {
+    "unknown-keys.yaml": ["nameOverride", "ingress", "replicas", "class", "comment", "pullPolicy", "limit"],
+    "statefulset.yaml": ["nodeSelector", "storageClassName", "version", "imagePullSecrets"],
+    "numeric-tags.yaml": ["version"],
+    "loose-types.yaml": ["origin", "version", "install", "replicas"],
+    "operator-only.yaml": ["members", "storage", "size"],
+    "shared.yaml": ["className", "monitoring", "pods"],
+}
+ADMISSION = "mode: statefulset, admission: {enabled: true, apiKeySecretName: a, gates: {a: b}"
+SCRAPED = "monitoring: {podMonitor: {enabled: true}}"
 REFUSED = {
-    "{mode: none, operator: {version: 20260131}}": "operator.version was read as the number 2.0260131e+07",
-    "{mode: none, operator: {version: {tag: a}}}": "operator.version is not an image tag",
-    "{mode: none, operator: {imagePullSecrets: [a]}}": "operator.imagePullSecrets must be",
-    "{mode: statefulset, cluster: {members: three}}": "cluster.members must be",
     "{mode: StatefulSet}": "mode",
-    "{cluster: {origin: a, hardened: 'true'}}": "cluster.hardened must be of type boolean",
-    "{mode: statefulset, gateway: {enabled: true, insecureHttp: true, replica: 1}}": "gateway.replica is unknown",
-    "{mode: statefulset, admission: {enabled: true, apiKeySecretName: a, gates: {a: b}, pullSecretNamespaces: a}}": (
-        "admission.pullSecretNamespaces must be of type array"
-    ),
+    "{cluster: {origin: a, hardend: true}}": "hardend",
+    "{cluster: {origin: a, hardened: 'true'}}": "hardened",
+    "{cluster: {origin: a}, hardened: true, strictValues: false}": "hardened",
+    "{cluster: {origin: a, access: {principals: [{name: a, grants: [{role: raeder, ledger: a}]}]}}}": "role",
+    "{mode: statefulset, cluster: {signedWrites: true}}": "cluster.signedWrites has no effect",
+    "{mode: none, cluster: {backup: {schedule: a, target: {}}}}": "cluster.backup has no effect",
+    "{mode: none, gateway: {enabled: true, insecureHttp: true}}": "gateway.enabled needs nodes",
+    "{cluster: {origin: a}, gateway: {enabled: true}}": "either tlsSecretName or insecureHttp",
+    "{mode: statefulset, admission: {enabled: 'true'}}": "enabled",
+    "{mode: statefulset, admission: {enabled: null}}": "enabled",
+    "{mode: statefulset, admission: {enabled: true}}": "at least one policy",
+    f"{{{ADMISSION}, pullSecretNamespaces: a}}}}": "pullSecretNamespaces",
+    # An empty name or list would grant every Secret.
+    f"{{{ADMISSION}, pullSecretNamespaces: ['']}}}}": "pullSecretNamespaces",
+    f"{{{ADMISSION}, pullSecrets: {{shop: []}}}}}}": "admission.pullSecrets.shop is empty",
+    f"{{{ADMISSION}, caBundle: a}}}}": "admission.caBundle has no effect",
+    f"{{{ADMISSION}, tlsSecretName: a}}, {SCRAPED}}}": "set monitoring.podMonitor.tlsConfig",
+    f"{{mode: statefulset, gateway: {{enabled: true, tlsSecretName: a}}, {SCRAPED}}}": "set monitoring.podMonitor.tlsConfig",
+    "{mode: none, monitoring: {podMonitor: {tlsConfig: {insecureSkipVerify: true}}}}": "insecureSkipVerify",
+}
+# The manual of 0.3.0 recommends the first, and its values.yaml has the second.
+UNUSED = ["strictValues: true", "strictValues: false\nadmission: {pullSecrets: null}", "x-anchors: [1]"]
+
+PARENT = {
+    "apiVersion": "v2",
+    "name": "parent",
+    "version": "1.0.0",
+    "dependencies": [{"name": "quorate", "version": "*", "condition": "quorate.enabled"}],
 }
 
 
@@ -158,15 +92,16 @@ class Helm:
     """Renders a copy of the chart, without the user's Kubernetes and Helm settings."""
 
     def __init__(self, binary: str, work: Path) -> None:
-        self.binary = binary
-        self.chart = shutil.copytree(CHART, work / "chart")
+        self.binary, self.parent = binary, work / "parent"
+        self.chart = shutil.copytree(CHART, self.parent / "charts/quorate")
+        (self.parent / "Chart.yaml").write_text(json.dumps(PARENT))
         templates = " ".join(sorted(path.name for path in (self.chart / "templates").glob("*.yaml")))
         (self.chart / "templates/probe.yaml").write_text(PROBE.replace("TEMPLATES", templates))
         (work / "kubeconfig").touch(0o600)
         self.environment = {"PATH": os.environ.get("PATH", ""), "HOME": str(work), "KUBECONFIG": str(work / "kubeconfig")}
 
-    def template(self, values: str, *options: str) -> subprocess.CompletedProcess[str]:
-        command = [self.binary, "template", "books", str(self.chart), "--kube-version=1.34.0", "--values=-", *options]
+    def template(self, values: str, chart: Path | None = None) -> subprocess.CompletedProcess[str]:
+        command = [self.binary, "template", "books", str(chart or self.chart), "--kube-version=1.34.0", "--values=-"]
         return subprocess.run(command, input=values, env=self.environment, capture_output=True, text=True, timeout=300, check=False)
 
 
@@ -176,30 +111,34 @@ def field(value: Any, path: str) -> Any:
     return value
 
 
-def check_refusal(helm: Helm, values: str, messages: list[str], *options: str) -> list[str]:
-    ran = helm.template(values, *options)
+def check_refusal(helm: Helm, values: str, messages: list[str], chart: Path | None = None) -> list[str]:
+    ran = helm.template(values, chart)
     if ran.returncode == 0:
-        return [" ".join(["should be refused", *options])]
+        return ["should be refused"]
     return [f"the error lacks {message!r}: {ran.stderr.strip()}" for message in messages if message not in ran.stderr]
 
 
-def check_case(helm: Helm, values: str, case: Case) -> list[str]:
+def check_plain(helm: Helm) -> list[str]:
+    values = (HERE / "chart/plain.yaml").read_text()
     ran = helm.template(values)
     if ran.returncode != 0:
         return [f"refused: {ran.stderr.strip()}"]
     probe = json.loads(re.findall(r"^probe: (.*)$", ran.stdout, re.MULTILINE)[0])
-    objects = {f"{found['kind']}/{found['metadata']['name']}": found for found in probe["objects"]}
-    problems = [f"{name} is {'unexpected' if name in objects else 'missing'}" for name in sorted(case.objects ^ objects.keys())]
-    for (name, path), expected in case.fields.items():
+    objects = {f"{found['kind']}/{found['metadata']['name']}": found for found in probe}
+    problems = [f"{name} is {'unexpected' if name in objects else 'missing'}" for name in sorted(OBJECTS ^ objects.keys())]
+    for (name, path), expected in FIELDS.items():
         if (actual := field(objects.get(name), path)) != expected:
             problems.append(f"{path} of {name} is {actual!r} instead of {expected!r}")
-    warnings = re.findall(r"^WARNING: (.*)$", probe["notes"], re.MULTILINE)
-    if len(warnings) != len(case.warnings) or not all(any(line.startswith(start) for line in warnings) for start in case.warnings):
-        problems.append(f"the warnings should begin with {case.warnings}, but the notes are:\n{probe['notes']}")
-    if case.warnings:
-        problems += check_refusal(helm, values, case.warnings, "--set=strictValues=true")
-    elif helm.template(values, "--set=strictValues=true").stdout != ran.stdout:
-        problems.append("strictValues changes the result")
+    return problems + [f"{unused!r} changes the result" for unused in UNUSED if helm.template(values + unused).stdout != ran.stdout]
+
+
+def check_subchart(helm: Helm) -> list[str]:
+    problems = check_refusal(helm, "quorate: {cluster: {origin: a, hardend: true}}", ["hardend"], helm.parent)
+    for is_enabled in [True, False]:
+        values = {"global": {"a": 1}, "other": 1, "quorate": {"enabled": is_enabled, "cluster": {"origin": "a"}}}
+        ran = helm.template(json.dumps(values), helm.parent)
+        if ran.returncode != 0 or ("kind: QuorateCluster" in ran.stdout) != is_enabled:
+            problems.append(f"wrong result for {values}: {ran.stderr.strip()}")
     return problems
 
 
@@ -210,14 +149,15 @@ def main() -> int:
         return 0
     with tempfile.TemporaryDirectory(prefix="quorate-chart-") as work:
         helm = Helm(binary, Path(work))
-        results = {name: check_case(helm, (HERE / "chart" / name).read_text(), case) for name, case in CASES.items()}
+        results = {"plain.yaml": check_plain(helm), "as a subchart": check_subchart(helm)}
+        results |= {name: check_refusal(helm, (HERE / "chart" / name).read_text(), words) for name, words in REFUSED_FILES.items()}
         results |= {values: check_refusal(helm, values, [message]) for values, message in REFUSED.items()}
     for name, problems in results.items():
         for problem in problems:
             print(f"FAILED: {name}: {problem}")
     if any(results.values()):
         return 1
-    print(f"chart: {len(CASES)} values files of 10e1df9 render as expected, and {len(REFUSED)} invalid ones are refused")
+    print(f"chart: correct values render as expected, and {len(REFUSED_FILES) + len(REFUSED)} invalid ones are refused")
     return 0
 
 

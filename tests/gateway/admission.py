@@ -137,14 +137,19 @@ class Admission:
         values |= {"caBundle": pem["crt"], "endpoints": ["https://quorate.ledger.svc:7400"]}
         work.write("values.json", {"mode": "none", "operator": {"install": False}, "admission": values})
         chart = f"{ROOT}/deploy/kubernetes/chart"
-        rendered = work.run(f"helm template quorate {chart} --namespace {self.namespace} -f values.json").stdout
-        manifests = {it["kind"]: self.install(it) for it in yaml.safe_load_all(rendered) if it}
+        self.template = f"helm template quorate {chart} --namespace {self.namespace} -f values.json"
+        installed = [self.install(it) for it in self.render()]
+        manifests = {it["kind"]: it for it in installed}
+        generated = {it["metadata"]["name"]: it["data"]["token"] for it in installed if it["kind"] == "Secret"}
+        self.listing_token = secrets.token_hex(32)
+        if "listingTokenSecretName" not in values:
+            self.listing_token = base64.b64decode(generated["quorate-admission-listing-token"]).decode()
 
         account = f"/api/v1/namespaces/{self.namespace}/serviceaccounts/quorate-admission"
         token = kubernetes.call("POST", f"{account}/token", {"spec": {}}).json()["status"]["token"]
         files = {"tls/tls.crt": pem["crt"], "tls/tls.key": pem["key"]}
         files |= {"account/token": token, "account/ca.crt": pem["crt"], "account/namespace": self.namespace}
-        files |= {"token/token": kubernetes.webhook_token, "listing-token/token": secrets.token_hex(32)}
+        files |= {"token/token": kubernetes.webhook_token, "listing-token/token": self.listing_token}
         files |= {f"gates/{name}": text for name, text in manifests["ConfigMap"]["data"].items()}
         for name, text in files.items():
             (self.dir / name).parent.mkdir(parents=True, exist_ok=True)
@@ -174,10 +179,16 @@ class Admission:
         self.probe(namespace)
         return calls() - before
 
-    def install(self, manifest):
-        for webhook in manifest.get("webhooks", []):
+    def render(self):
+        """Also sets `paths`, by the webhook's name without its domain."""
+        manifests, self.paths = [it for it in yaml.safe_load_all(self.work.run(self.template).stdout) if it], {}
+        for webhook in (webhook for it in manifests for webhook in it.get("webhooks", [])):
             path = webhook["clientConfig"].pop("service")["path"]
             webhook["clientConfig"]["url"] = f"https://127.0.0.1:{self.ports.get(path.split('/')[2], self.port)}{path}"
+            self.paths[webhook["name"].removesuffix(".quorate.dev")] = path
+        return manifests
+
+    def install(self, manifest):
         if manifest["kind"] == "Deployment":
             manifest["spec"]["replicas"] = 0
         namespace = manifest["metadata"].get("namespace", self.namespace)
@@ -214,11 +225,19 @@ class Admission:
             verify = str(self.kubernetes.certificate)
             return session.request(method, self.url + path, verify=verify, timeout=60, **options)
 
+    def read(self, path):
+        return self.request("GET", path, headers={"Authorization": f"Bearer {self.listing_token}"})
+
     def listing(self):
-        return self.request("GET", "/admission/pods").text
+        return self.read("/admission/pods").text
 
     def metrics(self):
-        return self.request("GET", "/metrics").text
+        return self.read("/metrics").text
+
+    def review(self, path, namespace, manifest):
+        """Calls a webhook without the API server."""
+        request = {"uid": "1", "kind": {"kind": manifest["kind"]}, "namespace": namespace, "object": manifest}
+        return self.request("POST", path, json={"request": request})
 
     def admits(self, namespace, manifest):
         response = self.kubernetes.create(namespace, manifest)

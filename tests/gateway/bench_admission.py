@@ -87,11 +87,11 @@ def test_busy_cluster(work, kubernetes):
         def admit(image):
             review = {"request": {"uid": "1", "kind": {"kind": "Pod"}, "namespace": team, "object": pod(image)}}
             for step in ["pin", "check"]:
-                connection.request("POST", f"/admission/gate/{step}", json.dumps(review).encode())
+                connection.request("POST", admission.paths[f"{step}.gate"], json.dumps(review).encode())
                 assert json.load(connection.getresponse())["response"]["allowed"]
 
         def findings():
-            return admission.request("GET", "/admission/pods.json").json()
+            return admission.read("/admission/pods.json").json()
 
         for image in images:
             admit(image)

@@ -40,7 +40,7 @@ def test_admission(work, kubernetes):
         def call(image):
             review = {"request": {"uid": "1", "kind": {"kind": "Pod"}, "namespace": "team", "object": pod(image)}}
             for step in ["pin", "check"]:
-                connection.request("POST", f"/admission/gate/{step}", json.dumps(review).encode())
+                connection.request("POST", admission.paths[f"{step}.gate"], json.dumps(review).encode())
                 assert json.load(connection.getresponse())["response"]["allowed"]
 
         for name, images in [("no SBOM", plain), (f"{COMPONENTS} components", with_sbom)]:

@@ -1,11 +1,14 @@
 """Admission control at a real API server, with images in a real registry."""
 
+import itertools
 import json
+import signal
+import sys
 
 import pytest
 
 from admission import Admission, Kubernetes, pod, pull_secret, refusal, workloads
-from harness import Workspace, eventually, http
+from harness import ROOT, Workspace, eventually, http
 from signing import push_image
 
 GATES = {"strict": "", "trial": 'mode = "report"'}
@@ -16,6 +19,17 @@ LIBRARY = "pkg:npm/left-pad@1.3.0"
 def admission(work, kubernetes):
     with Admission(work, kubernetes, GATES) as admission:
         yield admission
+
+
+def test_the_schema_of_the_values_is_current(work: Workspace) -> None:
+    written = work.run(f"{sys.executable} {ROOT}/deploy/kubernetes/values_schema.py").stdout
+    assert written == (ROOT / "deploy/kubernetes/chart/values.schema.json").read_text(), "run deploy/kubernetes/render"
+
+
+def test_a_gateway_without_a_credential_for_its_webhooks_does_not_start(work: Workspace) -> None:
+    work.write("gate.toml", b'mode = "enforce"')
+    command = "quorate gateway --listen 127.0.0.1:0 --admission gate.toml --kubernetes-url https://127.0.0.1:1"
+    assert "--admission-token-file or --admission-webhooks" in work.sh(command, 2)
 
 
 def test_every_image_of_every_workload_is_pinned_and_checked(work, kubernetes, admission):
@@ -55,11 +69,8 @@ def test_every_image_of_every_workload_is_pinned_and_checked(work, kubernetes, a
     assert "report only" in reported.headers["Warning"] and reported.json()["spec"]["containers"][0]["image"] == bad
     for name in [None, "kube-system", "ledger", admission.namespace]:
         admission.admits(kubernetes.namespace(name and "strict", name), pod(bad))
-    review = {"uid": "1", "kind": {"kind": "Pod"}, "object": pod(bad)}
     for namespace, allowed in [("kube-system", True), (admission.namespace, True), (team, False)]:
-        response = admission.request(
-            "POST", "/admission/strict/check", json={"request": review | {"namespace": namespace}}
-        )
+        response = admission.review(admission.paths["check.strict"], namespace, pod(bad))
         assert response.json()["response"]["allowed"] == allowed
 
 
@@ -80,21 +91,75 @@ def test_a_trusted_configuration_with_other_layers_is_refused(work, kubernetes, 
     admission.admits(team, pod(good))
 
 
-def test_pull_secrets(work, kubernetes, admission):
-    public, team = work.registry(), kubernetes.namespace("strict")
-    work.sh(f"quorate notarize registry://{push_image(public, 'app')}")
+def test_pull_secrets(work: Workspace, kubernetes: Kubernetes) -> None:
+    """The default installation, whose API server sends no token, as on a managed platform."""
+    team, neighbour, other = (kubernetes.namespace("strict") for _ in range(3))
+    work.sh(f"quorate notarize registry://{push_image(work.registry(), 'app')}")
     private = work.registry(private=True)
     image = f"{private}/app:1"
-    assert "imagePullSecrets" in admission.refuses(team, pod(image))
-    for name, login in [("wrong", "ci:guess"), ("right", "ci:secret")]:
-        admission.admits(team, pull_secret(name, private, login))
-    secrets = [{"name": name} for name in ["missing", "wrong", "right"]]
-    admission.refuses(team, pod(image, imagePullSecrets=secrets[:2]))
-    admission.admits(team, pod(image, imagePullSecrets=secrets))
-    admission.refuses(kubernetes.namespace("strict"), pod(image, imagePullSecrets=secrets))
-    admission.refuses(team, workloads(image)[0])
-    kubernetes.patch(f"/api/v1/namespaces/{team}/serviceaccounts/default", {"imagePullSecrets": secrets[2:]})
-    admission.admits(team, workloads(image)[0])
+    values = {"pullSecrets": {team: ["missing", "wrong", "right"], neighbour: ["wrong"]}}
+    with Admission(work, kubernetes, GATES, values=values) as admission:
+        assert f"admission.pullSecrets.{team}" in admission.refuses(team, pod(image))
+        for name, login in [("wrong", "ci:guess"), ("right", "ci:secret")]:
+            for namespace in [team, neighbour, other]:
+                admission.admits(namespace, pull_secret(name, private, login))
+        secrets = [{"name": name} for name in ["missing", "wrong", "right"]]
+        admission.refuses(team, pod(image, imagePullSecrets=secrets[:2]))
+        pinned = admission.admits(team, pod(image, imagePullSecrets=secrets)).json()["spec"]["containers"][0]["image"]
+        # What was read for one namespace admits nothing in another.
+        for namespace, reference in itertools.product([neighbour, other], [image, pinned]):
+            message = admission.refuses(namespace, pod(reference, imagePullSecrets=secrets[2:]))
+            assert f"add right to the chart's value admission.pullSecrets.{namespace}" in message
+        admission.refuses(team, workloads(image)[0])
+        kubernetes.patch(f"/api/v1/namespaces/{team}/serviceaccounts/default", {"imagePullSecrets": secrets[2:]})
+        admission.admits(team, workloads(image)[0])
+
+        manifest = pod(pinned, imagePullSecrets=secrets)
+        check_callers(admission, team, neighbour, manifest)
+        check_new_paths(admission, team, image)
+        check_errors(admission, team, image)
+
+
+def check_callers(admission: Admission, team: str, neighbour: str, manifest: dict[str, object]) -> None:
+    """Only the path of its own namespace gets an answer about a private image, although the webhook has read it."""
+    own = admission.paths[f"{team}.namespace.check.strict"]
+    assert admission.review(own, team, manifest).json()["response"]["allowed"]
+    shared = admission.paths["check.strict"]
+    for path in ["/admission/strict/check", "/admission/strict/pin", shared.replace("no.namespace", team)]:
+        assert admission.review(path, team, manifest).status_code == 401
+    assert admission.review(admission.paths[f"{neighbour}.namespace.check.strict"], team, manifest).status_code == 403
+    assert "without credentials" in admission.review(shared, team, manifest).json()["response"]["status"]["message"]
+    assert admission.request("GET", "/admission/pods", headers={"Quorate-Token": own.split("/")[-1]}).status_code == 401
+
+
+def check_new_paths(admission: Admission, team: str, image: str) -> None:
+    """Each `helm template` generates other tokens. Applying them fails no request."""
+    old = set(admission.paths.values())
+    configurations = [it for it in admission.render() if "webhooks" in it]
+    assert not old & set(admission.paths.values())
+    for path, configuration in zip(admission.webhooks, configurations, strict=True):
+        change = {"webhooks": configuration["webhooks"]}
+        admission.kubernetes.call("PATCH", path, change, "application/merge-patch+json").raise_for_status()
+        for _ in range(3):
+            assert admission.kubernetes.create(team, pod(image), "?dryRun=All").status_code == 201
+
+
+def check_errors(admission: Admission, team: str, image: str) -> None:
+    """The API server shows the URL of a webhook that is down, but only that of the user's own namespace."""
+    kubernetes, tokens = admission.kubernetes, {it.split("/")[-1] for it in admission.paths.values()}
+    own = {admission.paths[f"{team}.namespace.check.strict"].split("/")[-1]}
+
+    def shown(text: str) -> set[str]:
+        return {it for it in tokens if it in text}
+
+    assert not shown(admission.metrics() + admission.gateway.log.read_text())
+    # A user can also make a call fail, with a short timeout.
+    admission.gateway.send_signal(signal.SIGSTOP)
+    response = kubernetes.create(team, pod(image), "?timeout=300ms")
+    assert not response.ok and shown(f"{response.headers} {response.text}") <= own
+    admission.stop()
+    response = kubernetes.create(team, pod(image))
+    assert response.status_code == 500 and shown(f"{response.headers} {response.text}") == own
 
 
 def test_pods_that_predate_the_gate_are_rechecked_by_the_digest_that_they_run(work, kubernetes, admission):
@@ -129,9 +194,12 @@ def test_pods_that_predate_the_gate_are_rechecked_by_the_digest_that_they_run(wo
     assert event["involvedObject"]["name"] == name and LIBRARY in event["message"]
     assert f"untrusted {team}/{name} app: {running} fails" in admission.listing()
     gateway = f"--admission {admission.url} --admission-cacert {kubernetes.certificate}"
+    gateway += f" --admission-token-file {admission.dir}/listing-token/token"
     assert [it["pod"] for it in work.json(f"quorate impact DEMO-1 {gateway}")["pods"]["containers"]] == [name]
     series = f'quorate_gateway_flagged_pods{{pod_namespace="{team}",verdict="untrusted"}}'
     assert f"{series} 1" in admission.metrics()
+    assert admission.request("GET", "/admission/pods").status_code == 401
+    assert team not in admission.request("GET", "/metrics").text
     assert "deletionTimestamp" not in kubernetes.call("GET", path).json()["metadata"]
     kubernetes.call("DELETE", path)
     eventually(lambda: f"{series} 0" in admission.metrics())
@@ -161,7 +229,7 @@ def test_break_glass_leaves_a_trace_and_works_without_the_webhook(work, kubernet
     assert kubernetes.patch(f"/api/v1/namespaces/{other}/pods/{name}", {"metadata": {"labels": {"a": "b"}}}).ok
 
 
-def test_the_documented_installation(work: Workspace, kubernetes: Kubernetes) -> None:
+def test_an_api_server_that_sends_a_token(work: Workspace, kubernetes: Kubernetes) -> None:
     """It has tokens and named pull secrets. The checks share it, because an installation takes seconds."""
     team, other = kubernetes.namespace("strict"), kubernetes.namespace("strict")
     registry, private = work.registry(), work.registry(private=True)

@@ -38,7 +38,7 @@ def test_statuses_and_modes(work):
     work.write("gate.toml", b'ledger = "other"')
     assert "in one place" in work.sh(command, 2)
     for option in ["--author ci", "--no-verify"]:
-        work.sh(f"QUORATE_LEDGER= {command} {option}", 2)
+        work.sh(f"env -u QUORATE_LEDGER {command} {option}", 2)
     assert "untrusted" in work.sh("quorate authenticate app --break-glass now", 4)
     work.write("gate.toml", b'unknown = "allow"')
     work.sh("mkdir tree; cp gate.toml tree; ln -s ../app tree/link")

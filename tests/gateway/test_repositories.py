@@ -43,13 +43,15 @@ def test_an_apt_repository_needs_a_valid_signature_and_every_digest_follows_from
     def refused(keyring: str = "ours.gpg", place: str = source) -> str:
         return work.sh(f"quorate notarize {place} --keyring {keyring}", UNVERIFIED)
 
-    assert "--keyring" in work.json(f"quorate notarize {source}")["warnings"][0]
+    work.sh(f"quorate notarize {source}")
     assert "neither InRelease nor Release.gpg" in refused()
     work.sh(f"{gpg} -u ours --armor --detach-sign -o {release}.gpg {release}")
     assert "warnings" not in work.json(f"quorate notarize {source} --keyring ours.gpg")
     original = release.read_text()
     release.write_text(f"{original}Label: changed\n")
     assert "does not match the contents" in refused()
+    assert "--keyring" in work.sh(f"quorate notarize {source}", 2)
+    work.sh(f"quorate notarize {source} --no-signature-check")
 
     # A distribution signs with several keys, and its key files have a description and several blocks.
     sign("-u other -u ours")

@@ -49,6 +49,11 @@ def scrape_config(world, monitor):
         "scheme": endpoint.pop("scheme", "http"), "tls_config": snake_case(tls), "relabel_configs": list(map(snake_case, relabelings)),
         "kubernetes_sd_configs": [{"role": "pod", "kubeconfig_file": str(world.work / "kubeconfig"), "namespaces": {"names": names}}],
     }
+    if "authorization" in endpoint:
+        source = endpoint.pop("authorization")["credentials"]
+        template = f'{{{{index .data "{source["key"]}" | base64decode}}}}'
+        token = run("kubectl", "-n", namespace, "get", "secret", source["name"], f"-o=go-template={template}")
+        config["authorization"] = {"credentials": token}
     assert not spec and not endpoint, f"translate {spec} and {endpoint}"
     return config
 

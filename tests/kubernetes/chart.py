@@ -67,41 +67,16 @@ def comparable(objects):
     return objects
 
 
-def check_refusals():
-    for expected, values in [
-        ("cluster.version was read as the number 1.1", "cluster: {origin: a, version: 1.10}"),
-        ("cluster.version was read as the number 1,", "{mode: statefulset, cluster: {version: 1.0}}"),
-        ("nodeselector", "{mode: none, operator: {nodeselector: {a: b}}}"),
-        ("clutser", "{mode: none, clutser: {}}"),
-        ("cluster.storage.class is unknown", "cluster: {origin: a, storage: {class: fast}}"),
-        ("cluster.access.principals[0].grant is unknown", "cluster: {origin: a, access: {principals: [{name: a, grant: []}]}}"),
-        ("cluster.backup needs the operator", "{mode: statefulset, cluster: {backup: {schedule: '@daily'}}}"),
-        ("cluster.signedWrites needs the operator", "{mode: statefulset, cluster: {signedWrites: true}}"),
-        ("gateway.enabled needs nodes", "{mode: none, gateway: {enabled: true}}"),
-    ]:
-        run("helm", "template", CHART, "-f", "-", input=values)
-        refused(expected, "helm", "template", CHART, "--set=strictValues=true", "-f", "-", input=values)
-    for expected, values in [
-        ("operator.version was read as the number", "{mode: none, operator: {version: 20260131}}"),
-        ("/mode", "mode: StatefulSet"),
-        ("the chart sets app.kubernetes.io/name", "{mode: none, operator: {pods: {labels: {app.kubernetes.io/name: a}}}}"),
-    ]:
-        refused(expected, "helm", "template", CHART, "-f", "-", input=values)
-    assert "quorate-operator:20260131" in render({"mode": "none"}, "--set=operator.version=20260131")
-
-
-def check_warnings(previous):
-    """The API server accepts what the chart makes of the files that tests/compat/chart.py renders without one."""
-    for file in sorted(COMPATIBLE.glob("*.yaml")):
-        name = f"loose-{file.stem}"
-        where = ["--namespace", name, "--create-namespace", "--skip-crds", "-f", file]
-        # Server-side apply refuses unknown fields. Client-side apply, the only kind in Helm 3, lets the API server drop them.
-        run("helm", "install", name, f"{previous}/chart", *where, "--server-side=false")
-        notes = run("helm", "upgrade", name, CHART, *where)
-        assert ("WARNING: " in notes) == (file.stem != "plain"), f"{file.name}:\n{notes}"
-        run("helm", "uninstall", name, *where[:2])
-        run("helm", "install", name, CHART, *where)
-        run("helm", "uninstall", name, *where[:2])
+def check_refusals(previous):
+    """tests/compat/chart.py has the other mistakes."""
+    values = "{mode: none, operator: {pods: {labels: {app.kubernetes.io/name: a}}}}"
+    refused("the chart sets app.kubernetes.io/name", "helm", "template", CHART, "-f", "-", input=values)
+    where = ["--namespace", "loose", "--create-namespace", "--skip-crds"]
+    # Server-side apply refuses unknown fields. Client-side apply, the only kind in Helm 3, lets the API server drop them.
+    run("helm", "install", "loose", f"{previous}/chart", *where, "-f", COMPATIBLE / "unknown-keys.yaml", "--server-side=false")
+    refused("nameOverride", "helm", "upgrade", "loose", CHART, *where, "--reuse-values")
+    run("helm", "upgrade", "loose", CHART, *where, "-f", COMPATIBLE / "plain.yaml", "--set=cluster.storage.size=20Gi")
+    run("helm", "uninstall", "loose", *where[:2])
 
 
 def check_additions():
@@ -152,10 +127,8 @@ def values(world):
         run("helm", "upgrade", release[0], CHART, *release[1:], "--reuse-values")
         run("helm", "uninstall", *release[:3])
     yield f"values for {PREVIOUS} render the same, and their releases upgrade"
-    check_warnings(previous)
-    yield f"releases of {PREVIOUS} with unknown keys, wrong types or numbers as tags upgrade with a warning"
-    check_refusals()
-    yield "strictValues refuses numbers as tags, and values that would be dropped"
+    check_refusals(previous)
+    yield f"a release of {PREVIOUS} with unknown keys upgrades once they are corrected"
     check_additions()
     yield "labels, account, volumes, placement and user reach every Pod"
 

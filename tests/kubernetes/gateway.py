@@ -108,10 +108,8 @@ def admission(world):
             "--create-namespace", "--set=cluster.origin=example,operator.install=false", "-f", "-"]
     for namespace in ["shop", cluster.namespace]:
         run("kubectl", "create", "namespace", namespace)
-    reader = "the-token-of-the-listing"
-    for name, token in [("admission-token", world.api.webhook_token), ("admission-listing-token", reader)]:
-        cluster.kubectl("create", "secret", "generic", name, f"--from-literal=token={token}")
     run(*helm, input=values)
+    reader = cluster.secret("admission-listing-token", "token")
     cluster.ready()
     cluster.kubectl("rollout", "status", "deployment", "gated-admission")
     listing = f"/api/v1/namespaces/{cluster.namespace}/services/https:gated-admission:gateway/proxy/admission/pods"
@@ -131,12 +129,39 @@ def admission(world):
     run(*create, cluster.namespace)
     yield "the chart's webhook refuses a workload, but not in its own namespace"
 
-    certificate = cluster.secret("admission", "tls.crt")
+    def credentials() -> list[str]:
+        paths = run("kubectl", "get", "validatingwebhookconfigurations", "-o=jsonpath={..path}").split()
+        secrets = [cluster.secret("admission", "tls.crt"), cluster.secret("admission-listing-token", "token")]
+        return [*secrets, *(it for it in paths if "/production/" in it)]
+
+    def may_read(namespace: str, secret: str) -> bool:
+        account = f"--as=system:serviceaccount:{cluster.namespace}:gated-admission"
+        return attempt("kubectl", "auth", "can-i", "get", f"secret/{secret}", "-n", namespace, account).returncode == 0
+
+    assert may_read("shop", "registry") and not may_read("shop", "other") and not may_read("default", "registry")
+    before = credentials()
     run(*helm, input=values.replace("trial", "staging"))
     cluster.kubectl("rollout", "status", "deployment", "gated-admission")
-    assert cluster.secret("admission", "tls.crt") == certificate
+    assert credentials() == before
     until("the new Pods refuse", lambda: 'fails the rule "unreadable"' in attempt(*create, "shop").stderr)
-    yield "a new policy replaces the Pods, and keeps the certificate"
+    yield "a new policy replaces the Pods, and keeps certificate and tokens"
+
+    cluster.kubectl("delete", "secret", "gated-admission-path-seed")
+    run(*helm, input=values.replace("trial", "staging"))
+    assert set(credentials()) & set(before) == set(before[:2])
+    assert 'fails the rule "unreadable"' in attempt(*create, "shop").stderr
+    yield "deleting the seed replaces the paths, without an interruption"
+
+    # As release 0.3.0 installed it.
+    binding = ["clusterrolebinding", f"{cluster.namespace}-gated-admission-pull-secrets"]
+    run("kubectl", "create", *binding, "--clusterrole=view")
+    refused("admission.pullSecrets", *helm, "--set=admission.pullSecrets=null", input=values)
+    run("kubectl", "delete", *binding)
+    cluster.kubectl("create", "secret", "generic", "admission-token", f"--from-literal=token={world.api.webhook_token}")
+    run(*helm, "--set=admission.tokenSecretName=admission-token", input=values)
+    cluster.kubectl("rollout", "status", "deployment", "gated-admission")
+    until("the new Pods refuse", lambda: 'fails the rule "unreadable"' in attempt(*create, "shop").stderr)
+    yield "an API server that sends a token needs no secret paths"
     run("helm", "uninstall", cluster.name, "-n", cluster.namespace)
     run("kubectl", "delete", "namespace", "shop")
 
@@ -157,7 +182,7 @@ def statefulset(world):
     api_key = administrator("access", "add", "app", "--role=reader", "--ledger=default").strip()
     assert "hello" in gateway.expect("GET", KEY, Authorization=f"Bearer {api_key}")
     refused("either tlsSecretName or", "helm", "template", f"{MANIFESTS}/chart",
-            "--set=mode=statefulset,gateway.enabled=true,strictValues=true")
+            "--set=mode=statefulset,gateway.enabled=true")
     gateway.create_secrets(administrator)
     administrator("access", "add", "log", "--role=notary", "--ledger=sigstore", "--out=api-key")
     cluster.kubectl("create", "secret", "generic", "quorate-key-log", "--from-file=api-key")

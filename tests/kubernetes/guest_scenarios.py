@@ -27,7 +27,6 @@ MEMBER = {
     "config": "[raft]\nheartbeat_ms = 500\nelection_min_ms = 4000\nelection_max_ms = 8000\n",
 }
 VALUES = {
-    "strictValues": True,
     "cluster": MEMBER | {
         "ledgers": ["builds"], "access": {"principals": [APP, {"name": "admission", "grants": [{"role": "reader", "ledger": "builds"}]}]},
     },

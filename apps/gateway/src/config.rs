@@ -63,12 +63,21 @@ pub struct AdmissionConfig {
     pub credentials: PathBuf,
     /// Namespaces in which everything is admitted, besides `kube-system` and the gateway's own.
     pub exempt: Vec<String>,
-    /// The file with the tokens that the API server may send. Without it, anyone can call the webhooks.
-    pub token_file: Option<PathBuf>,
-    /// The file with the tokens for the listing of Pods. Without it, `token_file` applies.
+    /// What a caller of the webhooks must know.
+    pub webhook_credential: WebhookCredential,
+    /// The file with the tokens for the listing of Pods. Without it, only a [`WebhookCredential::TokenFile`] opens the listing.
     pub listing_token_file: Option<PathBuf>,
     /// Directories of containerd's `hosts.toml` files, and `registries.conf` files, in order of precedence.
     pub registry_mirrors: Vec<PathBuf>,
+}
+
+/// How the Kubernetes API server authenticates to the webhooks.
+#[derive(Debug, Clone)]
+pub enum WebhookCredential {
+    /// It sends one of the bearer tokens in this file.
+    TokenFile(PathBuf),
+    /// It calls the secret paths in the mutating and the validating webhook configuration of this name.
+    PathsOf(String),
 }
 
 /// Limits on size, rate and time.

@@ -30,7 +30,7 @@ mod web;
 pub use admission::fuzz_admission_review;
 #[cfg(feature = "fuzzing")]
 pub use api::{fuzz_if_match, fuzz_transaction_body};
-pub use config::{AdmissionConfig, Config, Limits, LogConfig, TlsFiles};
+pub use config::{AdmissionConfig, Config, Limits, LogConfig, TlsFiles, WebhookCredential};
 pub use error::GatewayError;
 pub use expiry::expiring_signers;
 pub use server::Gateway;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::error_handling::HandleErrorLayer;
 use axum::extract::{DefaultBodyLimit, Request, State};
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::{Next, from_fn_with_state, map_request_with_state};
 use axum::response::Response;
 use axum::routing::{any, any_service};
@@ -97,7 +97,7 @@ pub(crate) fn router(services: Arc<Services>, config: &Config) -> Router {
     Router::new()
         .route("/livez", any(|| async { text("ok") }))
         .route("/readyz", any(readiness))
-        .route("/metrics", any(|State(it): State<Arc<Services>>| async move { text(&it.telemetry.render()) }))
+        .route("/metrics", any(metrics))
         .route("/v1/logs", any_service(interface(OTLP, api.clone())))
         .prefix("/v1/", any_service(interface("api", api)))
         .prefix("/api/v2/", any_service(interface("sigstore", rekor)))
@@ -125,6 +125,12 @@ async fn observe(
     }
     telemetry.request(interface, response.status(), started.elapsed());
     response
+}
+
+async fn metrics(State(services): State<Arc<Services>>, headers: HeaderMap) -> Response {
+    let may_list_pods =
+        services.admission.as_ref().is_some_and(|it| it.check_listing_token(&headers).is_ok());
+    text(&services.telemetry.render(may_list_pods))
 }
 
 async fn readiness(State(services): State<Arc<Services>>) -> (StatusCode, Response) {

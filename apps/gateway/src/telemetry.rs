@@ -21,6 +21,7 @@ const FLAGGED_PODS: &str = "quorate_gateway_flagged_pods";
 const BREAK_GLASS: &str = "quorate_gateway_break_glass_namespaces";
 const RECHECKED: &str = "quorate_gateway_recheck_timestamp_seconds";
 const EXPIRING: &str = "quorate_gateway_credentials_expiring";
+const FLAGGED_PODS_HELP: &str = "Running Pods that fail their gate, by the Pods' namespace and the verdict";
 
 /// The name, Prometheus type and description of each metric.
 pub const METRICS: [[&str; 3]; 10] = [
@@ -30,7 +31,7 @@ pub const METRICS: [[&str; 3]; 10] = [
     [LOG_SIZE, "gauge", "Entries in the Sigstore log"],
     [FAILURES, "counter", "Responses of the cluster that failed verification"],
     [ADMISSIONS, "counter", "Admission checks by gate and result"],
-    [FLAGGED_PODS, "gauge", "Running Pods that fail their gate, by the Pods' namespace and the verdict"],
+    [FLAGGED_PODS, "gauge", FLAGGED_PODS_HELP],
     [BREAK_GLASS, "gauge", "Namespaces whose gate is overridden"],
     [RECHECKED, "gauge", "Unix time of the last complete recheck of the running Pods; 0 before the first"],
     [EXPIRING, "gauge", "TLS certificates and CAs of Sigstore signers that are due for replacement, by kind"],
@@ -45,8 +46,8 @@ pub(crate) struct Telemetry {
     recorder: PrometheusRecorder,
     warn: Warn,
     warnings: DefaultDirectRateLimiter,
-    /// The series of flagged Pods that are not zero.
-    flagged: Mutex<BTreeSet<(String, &'static str)>>,
+    /// The number of flagged Pods, by namespace and verdict. A series stays, as zero, once it has existed.
+    flagged: Mutex<BTreeMap<(String, &'static str), u32>>,
 }
 
 impl Telemetry {
@@ -107,18 +108,12 @@ impl Telemetry {
         checked_at: Option<SystemTime>,
     ) {
         let mut flagged = self.flagged.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut counts: BTreeMap<_, u32> =
-            std::mem::take(&mut *flagged).into_iter().map(|it| (it, 0)).collect();
+        flagged.values_mut().for_each(|count| *count = 0);
         for (namespace, verdict, _) in pods {
-            flagged.insert((namespace.to_owned(), verdict));
-            *counts.entry((namespace.to_owned(), verdict)).or_default() += 1;
+            *flagged.entry((namespace.to_owned(), verdict)).or_default() += 1;
         }
         let checked_at = checked_at.and_then(|time| time.duration_since(SystemTime::UNIX_EPOCH).ok());
         self.record(|| {
-            for ((namespace, verdict), count) in counts {
-                // Prometheus gives the label `namespace` to the target itself.
-                metrics::gauge!(FLAGGED_PODS, "pod_namespace" => namespace, "verdict" => verdict).set(count);
-            }
             metrics::gauge!(BREAK_GLASS).set(break_glass_namespaces as f64);
             metrics::gauge!(RECHECKED).set(checked_at.unwrap_or_default());
         });
@@ -153,8 +148,21 @@ impl Telemetry {
         self.recorder.handle().run_upkeep();
     }
 
-    pub(crate) fn render(&self) -> String {
-        self.recorder.handle().render()
+    /// Flagged Pods are counted by namespace only for a caller that may list them.
+    pub(crate) fn render(&self, may_list_pods: bool) -> String {
+        let flagged = PrometheusBuilder::new().build_recorder();
+        metrics::with_local_recorder(&flagged, || {
+            metrics::describe_gauge!(FLAGGED_PODS, FLAGGED_PODS_HELP);
+            for ((namespace, verdict), count) in &*self.flagged.lock().unwrap_or_else(PoisonError::into_inner)
+            {
+                // Prometheus gives the label `namespace` to the target itself.
+                let namespace = may_list_pods.then(|| ("pod_namespace", namespace.clone()));
+                let labels: Vec<_> =
+                    namespace.into_iter().chain([("verdict", (*verdict).to_owned())]).collect();
+                metrics::gauge!(FLAGGED_PODS, &labels).increment(*count);
+            }
+        });
+        self.recorder.handle().render() + &flagged.handle().render()
     }
 
     fn record(&self, change: impl FnOnce()) {

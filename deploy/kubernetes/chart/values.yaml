@@ -1,12 +1,10 @@
+# An unknown key, a wrong type, and a field of cluster that the mode does not use are errors.
+
 # What runs the nodes:
 #   operator     a QuorateCluster with the name of the release (docs/kubernetes.md)
 #   statefulset  a StatefulSet, with Secrets that you make first (docs/operations/statefulset.md)
 #   none         no nodes: only the operator is installed
 mode: operator
-
-# false: the release notes warn about unknown keys, values that have no effect or the wrong type, and tags that are not in quotes.
-# true: they are errors. Recommended, especially with `helm template` or a parent chart, which do not show the notes.
-strictValues: false
 
 # With the operator: any field of `kubectl explain quoratecluster.spec`. A StatefulSet takes those below, and ignores origin.
 cluster:
@@ -100,14 +98,15 @@ admission:
   clientConfigMapName: ""
   # Namespaces that are never gated, besides kube-system, the release's own, and those in the endpoints.
   exemptNamespaces: []
-  # The pull secrets that the webhook may read, by namespace, such as {shop: [registry]}; {} grants none.
-  # If this is null and pullSecretNamespaces is empty, the webhook can read any Secret of the cluster.
+  # The pull secrets that the webhook may read, by namespace, such as {shop: [registry]}. The namespaces must exist.
+  # By default, it may read none.
   pullSecrets: null
   # Namespaces in which it may read every Secret.
   pullSecretNamespaces: []
-  # A Secret whose key "token" has the token that the API server must send. Configure the API server first (docs/admission.md).
+  # By default, the API server authenticates with tokens in the webhooks' paths. If you can configure it to send a bearer token
+  # (docs/admission.md), do that first, and name a Secret whose key "token" has that token.
   tokenSecretName: ""
-  # The same for the listing of running Pods. Without it, the listing requires the API server's token, if there is one.
+  # A Secret whose key "token" opens the listing of running Pods. By default, the chart generates RELEASE-admission-listing-token.
   listingTokenSecretName: ""
   # By default, the chart generates a certificate that is valid for ten years. To bring your own, name a Secret with tls.crt and
   # tls.key for RELEASE-admission.NAMESPACE.svc, and give its authority as PEM or have it injected through an annotation.
@@ -136,7 +135,8 @@ monitoring:
   podMonitor:
     enabled: false
     interval: 15s
-    # For a gateway or webhook with a tlsSecretName, as in a PodMonitor. By default, Prometheus does not verify their certificates.
+    # How Prometheus verifies a certificate that you bring, as in a PodMonitor: its ca, or the serverName of a public one. A gateway
+    # with a tlsSecretName needs it, and so does a webhook with a tlsSecretName but no caBundle.
     tlsConfig: {}
   # The alerts cover every cluster that Prometheus scrapes, so enable them in only one release.
   prometheusRule:

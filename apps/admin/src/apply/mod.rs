@@ -10,10 +10,12 @@
 //! | `access` | combines roles and issuers into one transaction, and keeps the caller an administrator; pure |
 //! | `history` | finds what was revoked earlier |
 //! | `plan`, `run` | read the cluster and order the steps; execute them |
+//! | `controller` | applies only roles, and leaves out those that were revoked |
 //! | `export` | prints a cluster as a file |
 
 mod access;
 mod change;
+mod controller;
 mod declaration;
 mod error;
 mod export;
@@ -32,6 +34,7 @@ mod signers;
 mod tests;
 
 pub use change::{Action, Change, Kind};
+pub use controller::{AppliedRoles, Roles, apply_roles};
 pub use declaration::Declaration;
 pub use error::{ApplyError, DeclarationError};
 pub use export::{Export, export};

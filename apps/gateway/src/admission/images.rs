@@ -164,7 +164,7 @@ impl Check<'_> {
         let mut digest = digest_in(reference);
         let image =
             match timeout_at(deadline, self.gate.reader.read(reference, self.secrets, &mut digest)).await {
-                Ok(image) => image.map_err(|error| unreadable(reference, &error)),
+                Ok(image) => image.map_err(|error| unreadable(reference, &error, self.secrets)),
                 Err(_) => Err(too_slow(reference, "its registry does not respond")),
             };
         Read { reference, subject, digest, image }
@@ -234,7 +234,7 @@ impl Check<'_> {
         let name = &found.artifacts[0].name;
         let check = timeout_at(self.deadlines.response, self.gate.reader.check_layers(found, self.secrets));
         decisions[0].refusals.extend(match check.await {
-            Ok(result) => result.err().map(|error| unreadable(name, &error)),
+            Ok(result) => result.err().map(|error| unreadable(name, &error, self.secrets)),
             Err(_) => Some(too_slow(
                 name,
                 "no approval names its manifest, and its layers are still being verified",
@@ -249,11 +249,12 @@ fn repository_of(reference: &str) -> Option<String> {
     untagged.split_once('@').map(|(repository, _)| repository.to_owned())
 }
 
-pub(super) fn unreadable(reference: &str, error: &Error) -> Refusal {
-    let next = match error {
-        Error::Image(ImageError::Denied { .. }) => {
-            "check the name, the Pod's imagePullSecrets, and that the webhook may read them"
-        }
+pub(super) fn unreadable(reference: &str, error: &Error, secrets: &PullSecrets<'_>) -> Refusal {
+    let advice = secrets.advice();
+    let next: &str = match error {
+        Error::Image(ImageError::Denied { .. }) => &advice,
+        // Some registries hide a private repository in this way.
+        Error::Image(ImageError::NotInRegistry(_)) if secrets.are_withheld() => &advice,
         Error::Image(ImageError::Corrupt { .. }) => "do not run it; push it again from its source",
         _ => "check the image's name, and that the webhook can reach its registry",
     };

@@ -16,6 +16,7 @@ use crate::telemetry::Telemetry;
 const TIMEOUT: Duration = Duration::from_secs(5);
 const CORE: &[&str] = &["api", "v1"];
 const APPS: &[&str] = &["apis", "apps", "v1"];
+const REGISTRATION: &[&str] = &["apis", "admissionregistration.k8s.io", "v1"];
 
 /// A call to the API server failed, or its credentials are unusable.
 #[derive(Debug, thiserror::Error)]
@@ -84,6 +85,34 @@ impl Api {
     pub(super) async fn get_from_apps<T: DeserializeOwned>(&self, path: &[&str]) -> Result<T, ApiError> {
         let request = self.client().get(self.url(APPS, path)).timeout(TIMEOUT);
         parse(self.send(request).await?.error_for_status().map_err(ApiError::of)?).await
+    }
+
+    /// Reads an object of the core API, or returns `None` if the service account may not.
+    pub(super) async fn get_if_granted<T: DeserializeOwned>(
+        &self,
+        path: &[&str],
+    ) -> Result<Option<T>, ApiError> {
+        self.get_unless(StatusCode::FORBIDDEN, self.url(CORE, path)).await
+    }
+
+    /// `None` if there is none of this name.
+    pub(super) async fn webhook_configuration<T: DeserializeOwned>(
+        &self,
+        resource: &str,
+        name: &str,
+    ) -> Result<Option<T>, ApiError> {
+        self.get_unless(StatusCode::NOT_FOUND, self.url(REGISTRATION, &[resource, name])).await
+    }
+
+    async fn get_unless<T: DeserializeOwned>(
+        &self,
+        status: StatusCode,
+        url: Url,
+    ) -> Result<Option<T>, ApiError> {
+        match self.send(self.client().get(url).timeout(TIMEOUT)).await? {
+            response if response.status() == status => Ok(None),
+            response => parse(response.error_for_status().map_err(ApiError::of)?).await.map(Some),
+        }
     }
 
     /// Starts a GET request, whose body must be complete within `timeout`.

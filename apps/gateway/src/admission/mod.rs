@@ -7,6 +7,8 @@
 //! | `/admission/GATE/break-glass` | the validating webhook | refuses only what is proven untrusted |
 //! | `/admission/pods`, `/admission/pods.json` | administrators | lists the running Pods that fail their policy now |
 //!
+//! No path is served without a credential: a token in a header (`tokens`), or at the end of a webhook's path (`paths`).
+//!
 //! Only the validating webhook decides, because it sees the object after every other webhook has changed it.
 
 mod deadlines;
@@ -19,6 +21,7 @@ mod images;
 mod kubernetes;
 mod mirror;
 mod monitor;
+mod paths;
 mod reader;
 mod recent;
 mod review;

@@ -25,6 +25,7 @@ use super::findings::{Event, Finding, Findings};
 use super::images::{ImageGate, Subject, unreadable};
 use super::kubernetes::{Api, ApiError};
 use super::mirror::{Mirror, Object};
+use super::paths::Scope;
 use super::secrets::PullSecrets;
 use super::workload::{ImageUse, PodSpec, list};
 
@@ -191,7 +192,7 @@ impl Monitor {
                 let is_due =
                     self.contents.borrow().get(&key).is_none_or(|it| it.read_at.elapsed() > REREAD_AFTER);
                 if is_due && reading.insert(key.clone()) {
-                    let secrets = PullSecrets::new(&self.api, &key.namespace, &pod.body.spec);
+                    let secrets = PullSecrets::new(&self.api, &Scope::All, &key.namespace, &pod.body.spec);
                     let mut resolved = None;
                     self.contents.send_modify(|contents| {
                         // The digest is checked at once, because a registry can take minutes to fail.
@@ -201,7 +202,7 @@ impl Monitor {
                             .resolved;
                     });
                     let gate = self.gates.get(&key.gate);
-                    let queue = gate.and_then(|gate| queue_for(&mut queues, gate, &key.reference));
+                    let queue = gate.and_then(|gate| queue_for(&mut queues, gate, &key.reference, &secrets));
                     let read = Content::read(gate, key.clone(), secrets, resolved);
                     reads.push(async move {
                         let _permit = OptionFuture::from(queue.map(Semaphore::acquire_owned)).await;
@@ -338,9 +339,10 @@ fn queue_for(
     queues: &mut BTreeMap<String, Arc<Semaphore>>,
     gate: &ImageGate,
     reference: &str,
+    secrets: &PullSecrets<'_>,
 ) -> Option<Arc<Semaphore>> {
     let source = RegistryImage::parse(reference).ok();
-    let source = source.filter(|it| !gate.reader.knows(it) && !is_image_id(reference))?;
+    let source = source.filter(|it| !gate.reader.knows(it, secrets) && !is_image_id(reference))?;
     let queue = queues.entry(source.registry().to_owned());
     Some(Arc::clone(queue.or_insert_with(|| Arc::new(Semaphore::new(READS_PER_REGISTRY)))))
 }
@@ -385,7 +387,7 @@ impl Content {
             (Some(_), Some(id)) => Ok(vec![Artifact::new(reference.clone(), Kind::Image, id)]),
             (Some(gate), None) => match gate.reader.read(reference, &secrets, &mut resolved).await {
                 Ok(found) => Ok(found.artifacts),
-                Err(error) => Err(unreadable(reference, &error)),
+                Err(error) => Err(unreadable(reference, &error, &secrets)),
             },
         };
         let content = match artifacts {

@@ -2,6 +2,8 @@
 //!
 //! A digest fixes an image's content, so what was read is kept by repository and digest. A tag is resolved on every use. A caller
 //! may give up at any time: the read continues, and the next request finds its result.
+//!
+//! What was read with pull secrets is private, so only callers that may use those of the same namespace find it.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -57,9 +59,13 @@ impl ImageReader {
     }
 
     /// Whether reading this reference needs no registry.
-    pub(super) fn knows(&self, source: &RegistryImage) -> bool {
+    pub(super) fn knows(&self, source: &RegistryImage, secrets: &PullSecrets<'_>) -> bool {
+        source.digest().is_some_and(|digest| self.known(&source.at(digest), secrets).is_some())
+    }
+
+    fn known(&self, source: &RegistryImage, secrets: &PullSecrets<'_>) -> Option<Arc<Image>> {
         let mut images = self.images.lock().unwrap_or_else(PoisonError::into_inner);
-        source.digest().is_some_and(|digest| images.get(&source.at(digest).to_string()).is_some())
+        images.get(&cache_key(source, None)).or_else(|| images.get(&cache_key(source, secrets.owner())))
     }
 
     /// The digest that a reference names now.
@@ -107,11 +113,12 @@ impl ImageReader {
         source: &RegistryImage,
         secrets: &PullSecrets<'_>,
     ) -> Result<Arc<Image>, Arc<Error>> {
-        let known = || self.images.lock().unwrap_or_else(PoisonError::into_inner).get(&source.to_string());
+        let known = || self.known(source, secrets);
         if let Some(image) = known() {
             return Ok(image);
         }
-        let secrets = secrets.get().await;
+        let (owner, secrets) = (secrets.owner(), secrets.get().await);
+        let key = cache_key(source, owner.filter(|_| !secrets.is_empty()));
         // An earlier read may have finished during that wait.
         if let Some(image) = known() {
             return Ok(image);
@@ -119,17 +126,16 @@ impl ImageReader {
         let work = {
             let (registries, source, secrets) =
                 (Arc::clone(&self.registries), source.clone(), Arc::clone(&secrets));
-            let images = Arc::clone(&self.images);
+            let (images, key) = (Arc::clone(&self.images), key.clone());
             async move {
                 let platforms = registries.read(&source, &secrets, Layers::Skip).await?;
                 let image = Arc::new(Image { platforms, are_layers_accepted: AtomicBool::new(false) });
-                Ok(images
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .get_or_insert(source.to_string(), image))
+                Ok(images.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(key, image))
             }
         };
-        self.reads.join(source, &secrets, work).await
+        // The read may be that of another namespace with the same secrets.
+        let image = self.reads.join(source, &secrets, work).await?;
+        Ok(self.images.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(key, image))
     }
 
     /// Compares the layers with the configurations, once for each image.
@@ -154,4 +160,9 @@ impl ImageReader {
         };
         self.downloads.join(&found.source, &secrets, work).await
     }
+}
+
+/// A reference has no spaces, so no two pairs have the same key.
+fn cache_key(source: &RegistryImage, owner: Option<&str>) -> String {
+    owner.map_or_else(|| source.to_string(), |namespace| format!("{source} {namespace}"))
 }

@@ -60,6 +60,10 @@ impl Request {
         self.kind() == "Pod"
     }
 
+    pub(super) fn is_scale(&self) -> bool {
+        self.kind() == "Scale"
+    }
+
     /// Whether a controller has copied this workload's template from its own, as for the ReplicaSet of a Deployment.
     pub(super) fn is_copy(&self) -> bool {
         let owners = self.object["metadata"]["ownerReferences"].as_array();
@@ -77,7 +81,7 @@ impl Request {
     }
 
     pub(super) async fn change(&self, api: &Api) -> Result<Change, Problem> {
-        let scaled = if self.kind() == "Scale" { Some(self.scaled_workload(api).await) } else { None };
+        let scaled = if self.is_scale() { Some(self.scaled_workload(api).await) } else { None };
         self.change_of(scaled.as_ref())
     }
 

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use axum::extract::{Request, State};
 use axum::handler::Handler as _;
-use axum::http::Uri;
+use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::Response;
 use axum::routing::any;
 use axum::{Extension, Router};
 use bytes::Bytes;
+use futures::future::OptionFuture;
 use quorate_client::Client;
 use quorate_notary::Registries;
 use tokio::runtime::Handle;
@@ -20,10 +21,11 @@ use super::deadlines::Deadlines;
 use super::images::ImageGate;
 use super::kubernetes::Api;
 use super::monitor::Monitor;
+use super::paths::{Paths, Scope};
 use super::reader::ImageReader;
 use super::tokens::Tokens;
 use super::webhook::{Call, Step};
-use crate::config::AdmissionConfig;
+use crate::config::{AdmissionConfig, WebhookCredential};
 use crate::error::GatewayError;
 use crate::problem::Problem;
 use crate::telemetry::Telemetry;
@@ -35,9 +37,15 @@ const JSON_LISTING: &str = "/admission/pods.json";
 pub(crate) struct Admission {
     /// These namespaces are admitted whatever the webhooks select, so that a gate cannot stop what it needs to recover.
     exempt: BTreeSet<String>,
-    webhook_tokens: Option<Tokens>,
+    api_server: ApiServer,
     listing_tokens: Option<Tokens>,
     monitor: Monitor,
+}
+
+/// How the API server is recognised.
+enum ApiServer {
+    Tokens(Tokens),
+    Paths(Paths),
 }
 
 impl Admission {
@@ -58,23 +66,30 @@ impl Admission {
         let always_exempt = ["kube-system".to_owned(), api.namespace.clone()];
         Ok(Arc::new(Self {
             exempt: config.exempt.into_iter().chain(always_exempt).collect(),
-            webhook_tokens: config.token_file.as_deref().map(Tokens::load).transpose()?,
+            api_server: match config.webhook_credential {
+                WebhookCredential::TokenFile(path) => ApiServer::Tokens(Tokens::load(&path)?),
+                WebhookCredential::PathsOf(name) => ApiServer::Paths(Paths::new(name)),
+            },
             listing_tokens: config.listing_token_file.as_deref().map(Tokens::load).transpose()?,
             monitor: Monitor::new(gates.collect(), api),
         }))
     }
 
-    /// Rechecks the running Pods until the sender of `stop` is dropped.
+    /// Rechecks the running Pods, and follows the webhooks' paths, until the sender of `stop` is dropped.
     ///
     /// The monitor has a thread of its own, because a pass over thousands of Pods would delay the requests of a runtime's worker.
     pub(crate) fn monitor(self: Arc<Self>, stop: oneshot::Receiver<()>) -> JoinHandle<()> {
         let runtime = Handle::current();
         spawn_blocking(move || {
+            let paths = OptionFuture::from(match &self.api_server {
+                ApiServer::Tokens(_) => None,
+                ApiServer::Paths(paths) => Some(paths.follow(&self.monitor.api)),
+            });
             runtime.block_on(async {
                 tokio::select! {
                     biased;
                     _ = stop => {}
-                    () = Box::pin(self.monitor.run()) => {}
+                    _ = Box::pin(async { tokio::join!(self.monitor.run(), paths) }) => {}
                 }
             });
         })
@@ -82,29 +97,63 @@ impl Admission {
 
     pub(crate) fn routes(self: Arc<Self>) -> Router {
         let unknown = || async { Problem::not_found("expected GET /admission/pods, or a webhook's POST") };
-        let webhook = |step: Step| any(unknown).post(review.layer(Extension(step)));
-        Router::new()
+        let mut routes = Router::new()
             .route(LISTING, any(unknown).head(unknown).get(pods))
-            .route(JSON_LISTING, any(unknown).head(unknown).get(pods_json))
-            .route("/admission/{gate}/pin", webhook(Step::Pin))
-            .route("/admission/{gate}/check", webhook(Step::Check))
-            .route("/admission/{gate}/break-glass", webhook(Step::BreakGlass))
-            .fallback(unknown)
-            .with_state(self)
+            .route(JSON_LISTING, any(unknown).head(unknown).get(pods_json));
+        for (name, step) in [("pin", Step::Pin), ("check", Step::Check), ("break-glass", Step::BreakGlass)] {
+            for credential in ["", "/{scope}/{token}"] {
+                let webhook = any(unknown).post(review.layer(Extension(step)));
+                routes = routes.route(&format!("/admission/{{gate}}/{name}{credential}"), webhook);
+            }
+        }
+        routes.fallback(unknown).with_state(self)
+    }
+
+    /// Whether the caller may know which Pods are flagged. The error says why not.
+    pub(crate) fn check_listing_token(&self, headers: &HeaderMap) -> Result<(), &'static str> {
+        match (&self.listing_tokens, &self.api_server) {
+            (Some(tokens), _) | (None, ApiServer::Tokens(tokens)) => {
+                tokens.check(headers, &self.monitor.api.telemetry)
+            }
+            (None, ApiServer::Paths(_)) => {
+                Err("this gateway was started without --admission-listing-token-file")
+            }
+        }
+    }
+
+    async fn identify(&self, path: &str, headers: &HeaderMap) -> Result<Scope, &'static str> {
+        if matches!(path, LISTING | JSON_LISTING) {
+            return self.check_listing_token(headers).map(|()| Scope::None);
+        }
+        match &self.api_server {
+            ApiServer::Tokens(tokens) => {
+                tokens.check(headers, &self.monitor.api.telemetry).map(|()| Scope::All)
+            }
+            ApiServer::Paths(paths) => {
+                paths.scope_of(path).await.ok_or("no webhook is configured with this path")
+            }
+        }
     }
 }
 
-/// Middleware that requires a token, if one is configured for the path.
+/// Middleware that requires a credential, and gives the request its [`Scope`]. A path can be a credential, so none is ever quoted.
 pub(crate) async fn authenticate(
     State(admission): State<Arc<Admission>>,
     request: Request,
 ) -> Result<Request, Problem> {
-    let is_listing = matches!(request.uri().path(), LISTING | JSON_LISTING);
-    let tokens = admission.listing_tokens.as_ref().filter(|_| is_listing);
-    if let Some(tokens) = tokens.or(admission.webhook_tokens.as_ref()) {
-        tokens.require(request.headers(), &admission.monitor.api.telemetry)?;
-    }
-    Ok(request)
+    let (mut head, body) = request.into_parts();
+    let scope = admission.identify(head.uri.path(), &head.headers).await.map_err(|why| {
+        // The API server hides the failure of a break-glass webhook from its user.
+        admission
+            .monitor
+            .api
+            .telemetry
+            .warn_sparingly(&format!("a caller of admission control was rejected: {why}"));
+        let detail = format!("{why}; see \"Credentials\" in docs/admission.md");
+        Problem::new(StatusCode::UNAUTHORIZED, "unauthenticated", detail)
+    })?;
+    head.extensions.insert(scope);
+    Ok(Request::from_parts(head, body))
 }
 
 async fn pods(State(admission): State<Arc<Admission>>) -> Response {
@@ -118,6 +167,7 @@ async fn pods_json(State(admission): State<Arc<Admission>>) -> Document {
 async fn review(
     State(admission): State<Arc<Admission>>,
     Extension(step): Extension<Step>,
+    Extension(scope): Extension<Scope>,
     uri: Uri,
     body: Bytes,
 ) -> Result<Document, Problem> {
@@ -125,5 +175,5 @@ async fn review(
     let gate_name = uri.path().split('/').nth(2).unwrap_or_default();
     let images = gates.get(gate_name).ok_or_else(|| Problem::not_found("there is no such gate"))?;
     let deadlines = Deadlines::of_call(&uri);
-    Call { step, gate_name, images, api, exempt, deadlines }.respond(&body).await.map(Document)
+    Call { step, scope, gate_name, images, api, exempt, deadlines }.respond(&body).await.map(Document)
 }

@@ -5,15 +5,14 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
-use axum::http::{HeaderMap, StatusCode};
 use quorate_client::Hash;
 use quorate_core::hash::sha256;
 use quorate_net::tls::files::read_secret;
 use quorate_service::Reloading;
 
 use crate::error::GatewayError;
-use crate::problem::Problem;
 use crate::telemetry::Telemetry;
 
 /// The API server's proxy removes `Authorization`, so a caller can send the token in this header instead.
@@ -31,21 +30,17 @@ impl Tokens {
         Ok(Self(Reloading::new(digests, paths, read)))
     }
 
-    pub(super) fn require(&self, headers: &HeaderMap, telemetry: &Telemetry) -> Result<(), Problem> {
+    /// The error says why the request is not authenticated.
+    pub(super) fn check(&self, headers: &HeaderMap, telemetry: &Telemetry) -> Result<(), &'static str> {
         let known = self.0.current(|why| telemetry.warn(&format!("the previous tokens stay in use: {why}")));
         let header = |name: &str| headers.get(name)?.to_str().ok();
         let authorization = header(AUTHORIZATION.as_str()).and_then(|it| it.split_once(' '));
         let bearer = authorization.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
-        let token = header(PROXIED_TOKEN).or(bearer.map(|(_, token)| token));
-        let detail = match token {
-            Some(token) if known.contains(&sha256(&[token.trim().as_bytes()])) => return Ok(()),
-            Some(_) => "the token is not one that this path accepts",
-            None => "this path needs a token, in the header Authorization or Quorate-Token",
-        };
-        // The API server hides the failure of a break-glass webhook from its user.
-        telemetry.warn_sparingly(&format!("a caller of admission control was rejected: {detail}"));
-        let detail = format!("{detail}; see \"Credentials\" in docs/admission.md");
-        Err(Problem::new(StatusCode::UNAUTHORIZED, "unauthenticated", detail))
+        match header(PROXIED_TOKEN).or(bearer.map(|(_, token)| token)) {
+            Some(token) if known.contains(&sha256(&[token.trim().as_bytes()])) => Ok(()),
+            Some(_) => Err("the token is not one that this path accepts"),
+            None => Err("this path needs a token, in the header Authorization or Quorate-Token"),
+        }
     }
 }
 

@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use axum::http::StatusCode;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures::future::join_all;
@@ -19,6 +20,7 @@ use tokio::time::timeout_at;
 use super::deadlines::Deadlines;
 use super::images::{Check, ImageGate, Verdict};
 use super::kubernetes::Api;
+use super::paths::Scope;
 use super::review::{Change, Request};
 use super::secrets::PullSecrets;
 use super::workload::{ImageUse, spec_pointer};
@@ -40,6 +42,7 @@ pub(super) enum Step {
 /// One call of a webhook.
 pub(super) struct Call<'a> {
     pub(super) step: Step,
+    pub(super) scope: Scope,
     pub(super) gate_name: &'a str,
     pub(super) images: &'a ImageGate,
     pub(super) api: &'a Api,
@@ -50,13 +53,14 @@ pub(super) struct Call<'a> {
 impl Call<'_> {
     pub(super) async fn respond(&self, body: &[u8]) -> Result<Value, Problem> {
         let request = Request::parse(body)?;
+        self.require_scope(&request)?;
         let mut response = json!({"allowed": true});
         // Only a request to scale can run out of time here, and that is never refused.
         if !self.exempt.contains(&request.namespace)
             && let Ok(change) = timeout_at(self.deadlines.registry, request.change(self.api)).await
         {
             let change = change?;
-            let secrets = PullSecrets::new(self.api, &request.namespace, &change.spec);
+            let secrets = PullSecrets::new(self.api, &self.scope, &request.namespace, &change.spec);
             response = match self.step {
                 Step::Pin => self.pin(&request, &change, &secrets).await,
                 Step::Check | Step::BreakGlass => self.check(&request, &change, &secrets).await,
@@ -64,6 +68,19 @@ impl Call<'_> {
         }
         response["uid"] = request.uid.into();
         Ok(json!({"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": response}))
+    }
+
+    /// A `Scale` makes the webhook read a workload and name its images, and no webhook with a narrow scope receives one.
+    fn require_scope(&self, request: &Request) -> Result<(), Problem> {
+        let is_covered = match &self.scope {
+            Scope::All => true,
+            Scope::Namespace(own) => *own == request.namespace && !request.is_scale(),
+            Scope::None => !request.is_scale(),
+        };
+        let detail = "the scope of this path does not cover the request";
+        is_covered
+            .then_some(())
+            .ok_or_else(|| Problem::new(StatusCode::FORBIDDEN, "permission_denied", detail))
     }
 
     fn enforcement(&self) -> Enforcement {

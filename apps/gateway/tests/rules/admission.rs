@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use quorate_client::Hash;
-use quorate_gateway::{AdmissionConfig, Config};
+use quorate_gateway::{AdmissionConfig, Config, WebhookCredential};
 use quorate_memory::MemoryCluster;
 use quorate_net::tls::files::write_secret;
 use quorate_net::tls::{Credentials, Security, ServerTls};
@@ -17,11 +17,13 @@ use tokio::net::TcpListener;
 use crate::harness::{Server, config, eventually, send};
 use crate::mock::Mock;
 
+const TOKEN: &str = "the-token-of-the-api-server";
+
 pub(crate) struct Fixture {
     pub(crate) gateway: Server,
     pub(crate) notary: Notary,
     pub(crate) registry: Mock,
-    kubernetes: Mock,
+    pub(crate) kubernetes: Mock,
     account: TempDir,
     results: TempDir,
     /// The certificate of the Kubernetes API. The service account has another one at first.
@@ -43,6 +45,8 @@ impl Fixture {
         for (name, text) in [("token", "token"), ("namespace", "own"), ("ca.crt", &other.cert.pem())] {
             fs::write(account.path().join(name), text).unwrap();
         }
+        let token_file = account.path().join("webhook-token");
+        write_secret(&token_file, TOKEN.as_bytes()).unwrap();
         let results = tempfile::tempdir().unwrap();
         let gate = |name: &str, mode| {
             (name.to_owned(), quorate_gate::parse_policy(&format!("mode = \"{mode}\"")).unwrap())
@@ -54,16 +58,18 @@ impl Fixture {
             api_server: format!("https://{}", kubernetes.address),
             credentials: account.path().into(),
             exempt: vec!["ledger".to_owned()],
-            token_file: None,
+            webhook_credential: WebhookCredential::TokenFile(token_file),
             listing_token_file: None,
             registry_mirrors: Vec::new(),
         };
         let registry = Mock::start(Security::Plaintext).await;
         adjust(&mut admission, registry.address);
         let cluster = MemoryCluster::new();
+        let mut gateway =
+            Server::start(cluster.builder(), Config { admission: Some(admission), ..config() }).await;
+        gateway.token = Some(TOKEN);
         Self {
-            gateway: Server::start(cluster.builder(), Config { admission: Some(admission), ..config() })
-                .await,
+            gateway,
             notary: Notary::new(cluster.ledger().await),
             registry,
             kubernetes,
@@ -71,6 +77,10 @@ impl Fixture {
             results,
             certificate: own.cert.pem(),
         }
+    }
+
+    pub(crate) fn trust_kubernetes(&self) {
+        fs::write(self.account.path().join("ca.crt"), &self.certificate).unwrap();
     }
 
     /// Pushes an image, records this status for it, and returns its reference by digest.
@@ -198,7 +208,7 @@ async fn a_running_untrusted_digest_is_reported_without_its_registry() {
     let namespace = json!({"metadata": {"name": "team", "labels": {"quorate.dev/gate": "strict"}}});
     fixture.kubernetes.set("/api/v1/pods", json!({"metadata": {}, "items": pods}));
     fixture.kubernetes.set("/api/v1/namespaces", json!({"metadata": {}, "items": [namespace]}));
-    fs::write(fixture.account.path().join("ca.crt"), &fixture.certificate).unwrap();
+    fixture.trust_kubernetes();
     let findings =
         async || fixture.gateway.call("GET /admission/pods.json").await.json(200)["containers"].clone();
     eventually(async || findings().await.as_array().unwrap().len() == pods.len()).await;
@@ -289,13 +299,18 @@ async fn each_token_opens_only_its_own_paths() {
         // The statuses of a webhook and of the listing, for no token, the API server's and the reader's. The review is empty.
         (true, true, [[401, 401], [400, 401], [401, 200]]),
         (true, false, [[401, 401], [400, 200], [401, 401]]),
-        (false, true, [[400, 401], [400, 401], [400, 200]]),
+        (false, true, [[401, 401], [401, 401], [401, 200]]),
+        (false, false, [[401, 401], [401, 401], [401, 401]]),
     ] {
-        let fixture = Fixture::with(|config, _| {
-            config.token_file = has_webhook_token.then(|| webhooks.clone());
+        let mut fixture = Fixture::with(|config, _| {
+            config.webhook_credential = match has_webhook_token {
+                true => WebhookCredential::TokenFile(webhooks.clone()),
+                false => WebhookCredential::PathsOf("webhooks".to_owned()),
+            };
             config.listing_token_file = has_listing_token.then(|| listing.clone());
         })
         .await;
+        fixture.gateway.token = None;
         for (token, [webhook, list]) in ["", &new, &reader].into_iter().zip(expected) {
             let bearer = format!("Bearer {token}");
             assert_eq!(
@@ -330,7 +345,7 @@ async fn a_running_exempt_image_is_flagged_only_if_it_is_withdrawn() {
         .map(|it| json!({"metadata": {"name": it, "uid": it, "labels": {"quorate.dev/gate": "strict"}}}));
     fixture.kubernetes.set("/api/v1/pods", json!({"metadata": {}, "items": pods}));
     fixture.kubernetes.set("/api/v1/namespaces", json!({"metadata": {}, "items": namespaces}));
-    fs::write(fixture.account.path().join("ca.crt"), &fixture.certificate).unwrap();
+    fixture.trust_kubernetes();
     eventually(async || {
         let listing = fixture.gateway.call("GET /admission/pods").await.text();
         let flagged = listing.lines().filter_map(|line| Some(line.split_once(" app: ")?.0));
@@ -341,7 +356,7 @@ async fn a_running_exempt_image_is_flagged_only_if_it_is_withdrawn() {
 
 #[tokio::test]
 async fn running_pods_are_rechecked_once_the_ca_is_replaced() {
-    let fixture = Fixture::start().await;
+    let mut fixture = Fixture::start().await;
     let gateway = &fixture.gateway;
     let mut running = pod(&fixture.image("untrusted").await)["object"].clone();
     running["metadata"]["namespace"] = "team".into();
@@ -351,10 +366,13 @@ async fn running_pods_are_rechecked_once_the_ca_is_replaced() {
     eventually(async || gateway.warnings.lock().unwrap().contains("certificate")).await;
     assert_eq!(gateway.call("GET /admission/pods.json").await.json(200)["checked_at"], Value::Null);
 
-    fs::write(fixture.account.path().join("ca.crt"), &fixture.certificate).unwrap();
+    fixture.trust_kubernetes();
     eventually(async || {
         gateway.call("GET /admission/pods").await.text().starts_with("untrusted team/app app: ")
     })
     .await;
     assert!(gateway.metrics().await.contains(r#"flagged_pods{pod_namespace="team",verdict="untrusted"} 1"#));
+    fixture.gateway.token = None;
+    let anonymous = fixture.gateway.metrics().await;
+    assert!(anonymous.contains(r#"flagged_pods{verdict="untrusted"} 1"#) && !anonymous.contains("team"));
 }

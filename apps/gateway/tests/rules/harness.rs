@@ -35,6 +35,8 @@ pub(crate) struct Server {
     pub(crate) warnings: Arc<Mutex<String>>,
     /// The gateway stops when this is dropped.
     pub(crate) running: Option<oneshot::Sender<()>>,
+    /// The bearer token of every request.
+    pub(crate) token: Option<&'static str>,
     http: reqwest::Client,
 }
 
@@ -51,14 +53,15 @@ impl Server {
         let url = gateway.url();
         let (running, stop) = oneshot::channel();
         tokio::spawn(gateway.serve(async { stop.await.unwrap_or_default() }));
-        Self { url, warnings, running: Some(running), http: http() }
+        Self { url, warnings, running: Some(running), token: None, http: http() }
     }
 
     /// `line` is a method and a path. A relative path starts at the ledger `default`.
     pub(crate) fn request(&self, line: &str) -> RequestBuilder {
         let (method, path) = line.split_once(' ').unwrap();
         let base = if path.starts_with('/') { "" } else { "/v1/ledgers/default/" };
-        self.http.request(method.parse().unwrap(), format!("{}{base}{path}", self.url))
+        let request = self.http.request(method.parse().unwrap(), format!("{}{base}{path}", self.url));
+        self.token.into_iter().fold(request, RequestBuilder::bearer_auth)
     }
 
     pub(crate) async fn call(&self, line: &str) -> Reply {

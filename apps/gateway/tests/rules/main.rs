@@ -3,6 +3,7 @@
 
 mod admission;
 mod admission_exits;
+mod admission_paths;
 mod admission_registries;
 mod api;
 mod api_attestations;

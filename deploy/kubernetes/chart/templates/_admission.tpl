@@ -1,7 +1,10 @@
 {{/* The webhook configurations. A namespace with the break-glass label gets webhooks whose failure is ignored.
 
 The API server abandons a request after 34 seconds, whatever the failure policies say. It calls the mutating webhook up to twice, and
-then one of the validating webhooks, so no request waits longer than 5 + 5 + 15 seconds. That leaves time for other webhooks. */}}
+then one of the validating webhooks, so no request waits longer than 5 + 5 + 15 seconds. That leaves time for other webhooks.
+
+With a .seed, each path ends with a scope, which says whose pull secrets a call may use, and a token. The API server shows the URL of an
+enforcing webhook to the user whose request it fails, so its scope is at most that user's namespace. It hides the failures of the others. */}}
 {{- define "quorate.admissionWebhooks" -}}
 {{- $gates := keys .values.gates | sortAlpha }}
 {{- $changed := include "quorate.specificationChanges" . }}
@@ -15,6 +18,10 @@ then one of the validating webhooks, so no request waits longer than 5 + 5 + 15 
 {{- /* This has the rest of the changes, and warns about scaling up. Nobody would read a warning to a ReplicaSet's controller. */}}
 {{- $owned := "(request.kind.kind == 'ReplicaSet' && has(object.metadata.ownerReferences))" }}
 {{- $scaled := printf "request.kind.kind != 'Scale' && %s ? %s : %s > %s && !%s" $changed $down $size.object $size.oldObject $owned }}
+{{- $granted := list }}
+{{- if .seed }}
+{{- $granted = concat (keys (.values.pullSecrets | default dict)) (.values.pullSecretNamespaces | default list) | uniq | sortAlpha }}
+{{- end }}
 {{- range $kind := list "Mutating" "Validating" }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -32,7 +39,11 @@ webhooks:
   {{- $override := dict "key" "quorate.dev/break-glass" "operator" (ternary "DoesNotExist" "Exists" (eq $step "check")) }}
   {{- $webhook := merge (dict "gate" $gate "step" $step "labels" (list $selected $override)) $ }}
   {{- $enforces := and (eq $step "check") (not $isReport) }}
-  {{- include "quorate.webhook" (merge (dict "enforces" $enforces "seconds" (ternary 15 10 $enforces) "condition" $checked) $webhook) | nindent 2 }}
+  {{- $check := merge (dict "enforces" $enforces "seconds" (ternary 15 10 $enforces) "condition" $checked) $webhook }}
+  {{- include "quorate.webhook" (merge (dict "except" (ternary $granted list $enforces)) $check) | nindent 2 }}
+  {{- range ternary $granted list $enforces }}
+  {{- include "quorate.webhook" (merge (dict "only" .) $check) | nindent 2 }}
+  {{- end }}
   {{- include "quorate.webhook" (merge (dict "scaling" true "seconds" 3 "condition" $scaled) $webhook) | nindent 2 }}
   {{- end }}
   {{- else if not $isReport }}
@@ -63,19 +74,35 @@ has(object.spec.jobTemplate) ? object.spec.jobTemplate != oldObject.spec.jobTemp
 has({{ . }}.spec.parallelism) ? {{ . }}.spec.parallelism : request.kind.kind == 'Scale' ? 0 : 1)
 {{- end }}
 
+{{/* The name of the Secret with the token for the listing of Pods. */}}
+{{- define "quorate.listingTokenSecret" -}}
+{{ .Values.admission.listingTokenSecretName | default (printf "%s-admission-listing-token" .Release.Name) }}
+{{- end }}
+
+{{/* One webhook, for .only one namespace, or for all .except some. */}}
 {{- define "quorate.webhook" -}}
-- name: {{ if .scaling }}scaling.{{ end }}{{ .step }}.{{ .gate }}.quorate.dev
+{{- $path := printf "/admission/%s/%s" .gate .step }}
+{{- if .seed }}
+{{- $path = printf "%s/%s" $path (ternary (.only | default "no.namespace") "all.namespaces" (.enforces | default false)) }}
+{{- /* The seed comes last, so that no token can be extended into another. */}}
+{{- $path = printf "%s/%s" $path (printf "%s %s" $path .seed | sha256sum) }}
+{{- end }}
+{{- $selector := append .labels (dict "key" "kubernetes.io/metadata.name" "operator" "NotIn" "values" (concat .exempt (.except | default list))) }}
+{{- with .only }}
+{{- $selector = append $selector (dict "key" "kubernetes.io/metadata.name" "operator" "In" "values" (list .)) }}
+{{- end -}}
+- name: {{ with .only }}{{ . }}.namespace.{{ end }}{{ if .scaling }}scaling.{{ end }}{{ .step }}.{{ .gate }}.quorate.dev
   admissionReviewVersions: [v1]
   sideEffects: None
   timeoutSeconds: {{ .seconds }}
   failurePolicy: {{ if .enforces }}Fail{{ else }}Ignore{{ end }}
   clientConfig:
-    service: {name: {{ .name }}, namespace: {{ quote .namespace }}, port: 7480, path: /admission/{{ .gate }}/{{ .step -}} }
+    service: {name: {{ .name }}, namespace: {{ quote .namespace }}, port: 7480, path: {{ $path -}} }
     {{- with .authority }}
     caBundle: {{ . }}
     {{- end }}
   namespaceSelector:
-    matchExpressions: {{ append .labels (dict "key" "kubernetes.io/metadata.name" "operator" "NotIn" "values" .exempt) | toJson }}
+    matchExpressions: {{ toJson $selector }}
   rules:
     {{- if .scaling }}
     - {apiGroups: [""], apiVersions: [v1], operations: [UPDATE], resources: [replicationcontrollers, replicationcontrollers/scale]}

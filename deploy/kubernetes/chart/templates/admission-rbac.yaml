@@ -1,9 +1,14 @@
-{{- include "quorate.checkValues" . }}
 {{- if (.Values.admission).enabled }}
 {{- $name := printf "%s-admission" .Release.Name }}
 {{- $global := printf "%s-%s" .Release.Namespace $name }}
 {{- $account := (.Values.admission.pods).serviceAccountName }}
 {{- $subjects := printf "[{kind: ServiceAccount, name: %q, namespace: %q}]" ($account | default $name) .Release.Namespace }}
+{{- /* Release 0.3.0 granted every Secret by default. Withdrawing that unasked would stop every new Pod with a private image. */}}
+{{- if and .Release.IsUpgrade (not (kindIs "map" .Values.admission.pullSecrets)) (not .Values.admission.pullSecretNamespaces) }}
+{{- if lookup "rbac.authorization.k8s.io/v1" "ClusterRoleBinding" "" (printf "%s-pull-secrets" $global) }}
+{{- fail "the webhook may no longer read every Secret: list the pull secrets in admission.pullSecrets, or set it to {} if no image needs one" }}
+{{- end }}
+{{- end }}
 {{- if not $account }}
 apiVersion: v1
 kind: ServiceAccount
@@ -22,6 +27,13 @@ rules:
   # A request to scale a workload does not contain its images.
   - {apiGroups: [""], resources: [replicationcontrollers], verbs: [get]}
   - {apiGroups: [apps], resources: [deployments, replicasets, statefulsets], verbs: [get]}
+  {{- if not .Values.admission.tokenSecretName }}
+  # Their paths are the API server's credentials.
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
+    resourceNames: [{{ quote $global }}]
+    verbs: [get]
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -52,7 +64,7 @@ metadata:
 subjects: {{ $subjects }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $global }}-named-pull-secrets}
 {{- end }}
-{{- if or .Values.admission.pullSecretNamespaces (not (kindIs "map" .Values.admission.pullSecrets)) }}
+{{- with .Values.admission.pullSecretNamespaces }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -60,15 +72,13 @@ metadata:
   name: {{ $global }}-pull-secrets
 rules:
   - {apiGroups: [""], resources: [secrets, serviceaccounts], verbs: [get]}
-{{- range .Values.admission.pullSecretNamespaces | default (list "") }}
+{{- range uniq . }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
-kind: {{ ternary "ClusterRoleBinding" "RoleBinding" (empty .) }}
+kind: RoleBinding
 metadata:
   name: {{ $global }}-pull-secrets
-  {{- with . }}
   namespace: {{ quote . }}
-  {{- end }}
 subjects: {{ $subjects }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $global }}-pull-secrets}
 {{- end }}

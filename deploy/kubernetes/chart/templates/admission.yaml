@@ -1,4 +1,3 @@
-{{- include "quorate.checkValues" . }}
 {{- if (.Values.admission).enabled }}
 {{- $admission := .Values.admission }}
 {{- $cluster := .Values.cluster }}
@@ -23,19 +22,39 @@
 {{- fail "admission: define at least one policy in gates" }}
 {{- end }}
 {{- /* A gate that stopped the nodes' Pods could never reach them again. */}}
-{{- $exempt := concat (list "kube-system" $namespace) $admission.exemptNamespaces }}
+{{- $exempt := concat (list "kube-system" $namespace) ($admission.exemptNamespaces | default list) }}
 {{- range $endpoints }}
 {{- with regexFind "[a-z0-9-]+\\.svc[.:]" . }}
 {{- $exempt = append $exempt (splitList "." . | first) }}
 {{- end }}
 {{- end }}
 {{- $exempt = uniq $exempt }}
-{{- $tokens := dict }}
+{{- $tokens := dict "listing-token" (include "quorate.listingTokenSecret" .) }}
+{{- $generated := dict }}
+{{- if not $admission.listingTokenSecretName }}
+{{- $_ := set $generated "listing" (get $tokens "listing-token") }}
+{{- end }}
 {{- with $admission.tokenSecretName }}
 {{- $_ := set $tokens "token" . }}
+{{- else }}
+{{- $_ := set $generated "seed" (printf "%s-path-seed" $name) }}
 {{- end }}
-{{- with $admission.listingTokenSecretName }}
-{{- $_ := set $tokens "listing-token" . }}
+{{- $seed := "" }}
+{{- range $purpose, $secret := $generated }}
+{{- /* An upgrade keeps the token. Without a cluster to look it up in, every rendering has a new one. */}}
+{{- $token := ((lookup "v1" "Secret" $namespace $secret).data).token | default (randAlphaNum 48 | b64enc) }}
+{{- if lt (b64dec $token | len) 32 }}
+{{- fail (printf "the token in the Secret %s has fewer than 32 characters: delete that Secret, and the chart generates another" $secret) }}
+{{- end }}
+{{- if eq $purpose "seed" }}
+{{- $seed = $token }}
+{{- end }}
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $secret }}
+data: {token: {{ quote $token -}} }
+---
 {{- end }}
 {{- $authority := $admission.caBundle | b64enc }}
 {{- $tls := dict }}
@@ -68,6 +87,10 @@ data:
   {{- fail (printf "admission.gates: the name %q must have at most 40 lowercase letters, digits and hyphens" $gate) }}
   {{- end }}
   {{ $gate }}.toml: {{ toJson $text }}
+  {{- end }}
+  {{- with $admission.caBundle }}
+  # For Prometheus.
+  ca.crt: {{ toJson . }}
   {{- end }}
 ---
 apiVersion: v1
@@ -130,6 +153,9 @@ spec:
             {{- range $kind, $_ := $tokens }}
             - --admission-{{ $kind }}-file=/etc/quorate/{{ $kind }}/token
             {{- end }}
+            {{- if $seed }}
+            - --admission-webhooks={{ $namespace }}-{{ $name }}
+            {{- end }}
             {{- range $admission.args }}
             - {{ quote . }}
             {{- end }}
@@ -174,5 +200,5 @@ spec:
         {{- range $pods.volumes }}
         - {{ toJson . }}
         {{- end }}
-{{ include "quorate.admissionWebhooks" (dict "name" $name "namespace" $namespace "authority" $authority "exempt" $exempt "values" $admission) }}
+{{ include "quorate.admissionWebhooks" (dict "name" $name "namespace" $namespace "authority" $authority "exempt" $exempt "seed" $seed "values" $admission) }}
 {{- end }}

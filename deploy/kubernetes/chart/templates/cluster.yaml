@@ -1,4 +1,3 @@
-{{- include "quorate.checkValues" . }}
 {{- if eq .Values.mode "operator" }}
 apiVersion: quorate.dev/v1alpha1
 kind: QuorateCluster

@@ -1,13 +1,6 @@
-{{- include "quorate.checkValues" . }}
 {{- if and (.Values.gateway).enabled (eq .Values.mode "statefulset") }}
 {{- $gateway := .Values.gateway }}
 {{- $cluster := .Values.cluster }}
-{{- if not (or $gateway.api $gateway.console $gateway.sigstore) }}
-{{- fail "gateway: enable at least one of api, console and sigstore" }}
-{{- end }}
-{{- if eq (empty $gateway.tlsSecretName) (not $gateway.insecureHttp) }}
-{{- fail "gateway: set either tlsSecretName or insecureHttp" }}
-{{- end }}
 {{- $release := .Release.Name }}
 {{- $name := printf "%s-gateway" $release }}
 {{- /* The name differs from the nodes', so that their Service, budget and NetworkPolicy do not select these Pods. */}}

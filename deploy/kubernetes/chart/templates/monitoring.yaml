@@ -1,4 +1,3 @@
-{{- include "quorate.checkValues" . }}
 {{- $monitoring := .Values.monitoring | default dict }}
 {{- $release := .Release.Name }}
 {{- $namespace := .Release.Namespace }}
@@ -23,18 +22,29 @@
 {{- if ($values.gateway).enabled }}
 {{- $gateway = $values.gateway }}
 {{- end }}
-{{- $givenTls := .tlsConfig | default (dict "insecureSkipVerify" true) }}
+{{- $unverifiable := "set monitoring.podMonitor.tlsConfig, such as {ca: {secret: {name: %s, key: ca.crt}}}, so that Prometheus can verify the certificate of the %s" }}
 {{- if $gateway }}
 {{- $labels := merge (dict "app.kubernetes.io/name" "quorate-gateway") $own }}
 {{- if eq $values.mode "operator" }}
 {{- $labels = dict "app.kubernetes.io/component" "gateway" "quorate.dev/cluster" $release }}
 {{- end }}
-{{- $_ := set $monitors "gateway" (dict "labels" $labels "port" "gateway" "tls" (and $gateway.tlsSecretName $givenTls)) }}
+{{- if and $gateway.tlsSecretName (not .tlsConfig) }}
+{{- fail (printf $unverifiable $gateway.tlsSecretName "gateway") }}
+{{- end }}
+{{- $_ := set $monitors "gateway" (dict "labels" $labels "port" "gateway" "tls" (and $gateway.tlsSecretName .tlsConfig)) }}
 {{- end }}
 {{- if ($values.admission).enabled }}
-{{- $generated := dict "ca" (dict "secret" (dict "name" (printf "%s-admission" $release) "key" "ca.crt")) }}
-{{- $tls := ternary $generated $givenTls (empty $values.admission.tlsSecretName) }}
-{{- $_ := set $monitors "admission" (dict "labels" (merge (dict "app.kubernetes.io/name" "quorate-admission") $own) "port" "gateway" "tls" $tls) }}
+{{- $authority := dict "name" (printf "%s-admission" $release) "key" "ca.crt" }}
+{{- $tls := .tlsConfig }}
+{{- if not $values.admission.tlsSecretName }}
+{{- $tls = dict "ca" (dict "secret" $authority) }}
+{{- else if $values.admission.caBundle }}
+{{- $tls = dict "ca" (dict "configMap" $authority) }}
+{{- else if not $tls }}
+{{- fail (printf $unverifiable $values.admission.tlsSecretName "webhook") }}
+{{- end }}
+{{- $labels := merge (dict "app.kubernetes.io/name" "quorate-admission") $own }}
+{{- $_ := set $monitors "admission" (dict "labels" $labels "port" "gateway" "tls" $tls "token" (include "quorate.listingTokenSecret" $)) }}
 {{- end }}
 {{- $settings := . }}
 {{- range $part, $monitor := $monitors }}
@@ -62,6 +72,10 @@ spec:
       {{- with .tls }}
       scheme: https
       tlsConfig: {{ merge (deepCopy .) (dict "serverName" (printf "%s.%s.svc" $name $namespace)) | toJson }}
+      {{- end }}
+      {{- with .token }}
+      # Without it, the metrics do not name the namespaces of flagged Pods.
+      authorization: {credentials: {name: {{ quote . }}, key: token}}
       {{- end }}
       relabelings:
         # Unlike its address, a Pod's name stays the same when it is replaced.

@@ -1,4 +1,3 @@
-{{- include "quorate.checkValues" . }}
 {{- if and .Values.operator.install (ne .Values.mode "statefulset") }}
 {{- $name := printf "%s-operator" .Release.Name }}
 {{- $namespace := quote .Release.Namespace }}

@@ -1,4 +1,3 @@
-{{- include "quorate.checkValues" . }}
 {{- if eq .Values.mode "statefulset" }}
 {{- $name := .Release.Name }}
 {{- $cluster := .Values.cluster }}

@@ -294,7 +294,7 @@ pub(crate) struct Principal {
     pub(crate) grants: Vec<Grant>,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("x-kubernetes-validations" = [
     {
         "rule": "has(self.ledger) != (self.role in ['operator', 'administrator'])",

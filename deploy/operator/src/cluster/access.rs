@@ -2,40 +2,73 @@
 //!
 //! A key is in its Secret before the cluster knows it, so no valid key is ever lost. The operator recognises its keys by their
 //! note, and leaves alone all other keys, and the names that have none of its keys.
+//!
+//! What an administrator has revoked stays revoked, and is reported after all other changes have been made.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use anyhow::{Context as _, Result};
 use k8s_openapi::api::core::v1::Secret;
-use quorate_admin::apply::{Declaration, Options, Reconciler, Undeclared};
-use quorate_client::{Access, AccessChange, ApiKey, Client, Credential, Grant};
+use quorate_admin::apply::{Change, Declaration, Options, Reconciler, Roles, Undeclared, apply_roles};
+use quorate_client::{Access, AccessChange, ApiKey, Client, Credential};
 use serde_json::json;
 
+use super::intent::Intent;
 use crate::api::cluster::{self, QuorateCluster};
 use crate::kubernetes::{Kubernetes, entry};
 use crate::objects::names::{API_KEY, BACKUP_PRINCIPAL};
 
 const NOTE: &str = "kept in a Secret by quorate-operator";
+/// The message of a condition is limited in size.
+const MAX_LISTED_ROLES: usize = 20;
 
 /// The public key of each principal in the spec.
 type Keys = BTreeMap<String, Vec<u8>>;
 
+/// What the spec asks for, but an administrator has taken away.
+#[derive(Debug)]
+pub(super) struct Revoked {
+    roles: Vec<Change>,
+    is_closed: bool,
+}
+
+impl std::error::Error for Revoked {}
+
+impl fmt::Display for Revoked {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut parts = Vec::new();
+        if !self.roles.is_empty() {
+            let listed: Vec<_> =
+                self.roles.iter().take(MAX_LISTED_ROLES).map(|it| format!("[{it}]")).collect();
+            parts.push(format!(
+                "revoked, and not granted again: {}; remove each role from the spec, or grant it on purpose, with `quorate access \
+                 grant` or by adding it back once this message is gone",
+                listed.join(", ")
+            ));
+        }
+        if self.is_closed {
+            let text = "an administrator has enabled access control; set open to false, or run `quorate access open`";
+            parts.push(text.to_owned());
+        }
+        f.write_str(&parts.join("; "))
+    }
+}
+
 pub(super) async fn apply(kube: &Kubernetes, cluster: &QuorateCluster, client: &Client) -> Result<()> {
     let reads_all = cluster::Grant { role: "reader".to_owned(), ledger: Some("*".to_owned()), prefix: None };
-    let mut principals = cluster.spec.access.principals.clone();
-    principals.push(cluster::Principal { name: BACKUP_PRINCIPAL.to_owned(), grants: vec![reads_all] });
-    let mut declaration = Declaration::default();
-    let mut keys = Keys::new();
-    for cluster::Principal { name, grants } in principals {
-        keys.insert(name.clone(), key(kube, cluster, &name).await?.public_key()?);
-        let grants = grants.into_iter().map(|grant| Grant {
-            role: grant.role,
-            ledger: grant.ledger.unwrap_or_default(),
-            key_prefix: grant.prefix.unwrap_or_default().into(),
-        });
-        declaration.principals.insert(name, grants.collect());
+    let mut spec = cluster.spec.access.clone();
+    spec.principals.push(cluster::Principal { name: BACKUP_PRINCIPAL.to_owned(), grants: vec![reads_all] });
+    let (mut declared, mut keys) = (Roles::new(), Keys::new());
+    for cluster::Principal { name, grants } in &spec.principals {
+        keys.insert(name.clone(), key(kube, cluster, name).await?.public_key()?);
+        declared.insert(name.clone(), grants.iter().map(Into::into).collect());
     }
-    let change = difference(&client.list_access().await?, &keys, !cluster.spec.access.open);
+    let now = client.list_access().await?;
+    // If this fails, nothing is given back, but everything is still taken away.
+    let intent = Intent::record(kube, cluster, &spec, &now).await;
+    let stays_closed = spec.open && now.closed && !intent.as_ref().is_ok_and(Intent::may_open);
+    let change = difference(&now, &keys, !spec.open || stays_closed);
     // The key of a removed name is revoked last, because nothing else would remind us of its Secret and its roles. A name that
     // comes back must get a new key.
     let mut removed = Declaration::default();
@@ -47,11 +80,15 @@ pub(super) async fn apply(kube: &Kubernetes, cluster: &QuorateCluster, client: &
         reconcile(client, &removed).await?;
     }
     // Roles on trails need proofs. Keys must be revoked even while the cluster certifies nothing.
-    let roles = reconcile(client, &declaration).await;
+    let intended = intent.as_ref().map(Intent::added_roles).unwrap_or_default();
+    let roles = Box::pin(apply_roles(client, &now, &declared, &intended)).await;
+    roles.iter().for_each(|it| log(&it.done));
     if change != AccessChange::default() {
         client.change_access(change).await?;
     }
-    roles
+    intent?;
+    let revoked = Revoked { roles: roles?.withheld, is_closed: stays_closed };
+    if revoked.roles.is_empty() && !revoked.is_closed { Ok(()) } else { Err(revoked.into()) }
 }
 
 pub(super) async fn create_ledgers(cluster: &QuorateCluster, client: &Client) -> Result<()> {
@@ -59,15 +96,20 @@ pub(super) async fn create_ledgers(cluster: &QuorateCluster, client: &Client) ->
     reconcile(client, &Declaration { ledgers, ..Declaration::default() }).await
 }
 
+/// Applies a declaration that gives no access.
 async fn reconcile(client: &Client, declaration: &Declaration) -> Result<()> {
-    // The spec is the only authority on its principals, so a role that was revoked by hand is granted again.
+    // It has nothing to restore, and the history of revocations cannot be read while the cluster certifies nothing.
     let options = Options { undeclared: Undeclared::Ignore, restore_revoked: true, is_operator: true };
     let mut done = Vec::new();
     let applied = Box::pin(Reconciler { client, declaration, options }.apply(&mut done)).await;
+    log(&done);
+    Ok(applied.map(drop)?)
+}
+
+fn log(done: &[Change]) {
     for change in done {
         tracing::info!(action = ?change.action, "{change}");
     }
-    Ok(applied.map(drop)?)
 }
 
 async fn key(kube: &Kubernetes, cluster: &QuorateCluster, principal: &str) -> Result<ApiKey> {

@@ -10,6 +10,7 @@ mod found;
 mod gateway;
 mod hardening;
 mod images;
+mod intent;
 mod inventory;
 mod observe;
 pub(crate) mod platform;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use kube::ResourceExt as _;
 
+use super::access::Revoked;
 use super::images::Images;
 use super::observe::Observation;
 use super::spread::{self, SPREAD};
@@ -85,6 +86,9 @@ impl Report<'_> {
             Step::Wait(Wait::Member(id)) => parts.extend([message].into_iter().chain(self.problem(*id))),
             Step::Wait(_) => parts.push(message),
             _ if failures.is_empty() => parts.push(message),
+            _ if failures.iter().all(anyhow::Error::is::<Revoked>) => {
+                return Condition::new(READY, Some(false), "AccessRevoked", &parts.join("; "));
+            }
             _ => return Condition::new(READY, Some(false), "Retrying", &parts.join("; ")),
         }
         Condition::new(READY, Some(*step == Step::Done), reason, &parts.join("; "))
