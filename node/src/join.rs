@@ -22,6 +22,7 @@ use quorate_core::{
     position::{Micros, NodeId},
     possession::NodeStatement,
 };
+use quorate_files::{Draft, Readers};
 use quorate_ledger::registry::{NodeRecord, NodeState};
 use zeroize::Zeroizing;
 
@@ -37,7 +38,7 @@ use crate::{
     peer::Peers,
     setup::provision::{
         CLUSTER_FILE, CONFIG_FILE, COSIGNER_PUBLIC_FILE, LOG_SECRET_FILE, NodeSecrets, ProvisionError,
-        config_text, random, read_seed, write_seed,
+        config_text, random, read_seed, seed_text, write_seed,
     },
     tls::{Credentials, PeerIdentity, PeerSecurity, PeerTls, Roots, TlsError, files},
 };
@@ -291,13 +292,10 @@ fn keep(file: &Path, secret: &[u8; 32]) -> Result<(), JoinError> {
     if file.exists() {
         return Ok(());
     }
-    let writing = file.with_extension("joining");
-    if writing.exists() {
-        // Left over from an interrupted run, and perhaps incomplete.
-        fs::remove_file(&writing).map_err(|source| io("remove", &writing, source))?;
-    }
-    write_seed(&writing, secret)?;
-    quorate_files::rename(&writing, file).map_err(|source| io("name", file, source))
+    // A fixed name, so that the next run removes what an interrupted one has left.
+    Draft::at(&file.with_extension("joining"), file, Readers::Owner)
+        .and_then(|draft| draft.with(seed_text(secret).as_bytes())?.replace())
+        .map_err(|source| io("write", file, source))
 }
 
 fn security(config: &NodeConfig, own: PeerIdentity, clock: &Clock) -> Result<PeerSecurity, JoinError> {

@@ -239,7 +239,7 @@ const POINTS: [Point; 6] = [
     },
     Point {
         what: "the log secret is written, and has not its name yet",
-        call: "rename",
+        call: "/^rename",
         file: secret_in_writing,
         is_named: true,
     },

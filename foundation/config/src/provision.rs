@@ -256,8 +256,12 @@ pub fn read_seed(path: &Path) -> Result<Zeroizing<[u8; 32]>, ProvisionError> {
 
 /// Writes 32 secret bytes as text.
 pub fn write_seed(path: &Path, seed: &[u8; 32]) -> Result<(), ProvisionError> {
-    let text = Zeroizing::new(format!("{}\n", *Zeroizing::new(hex::encode(seed))));
-    Ok(files::write_secret(path, text.as_bytes())?)
+    Ok(files::write_secret(path, seed_text(seed).as_bytes())?)
+}
+
+/// The contents of the file that [`read_seed`] reads.
+pub fn seed_text(seed: &[u8; 32]) -> Zeroizing<String> {
+    Zeroizing::new(format!("{}\n", *Zeroizing::new(hex::encode(seed))))
 }
 
 impl NodePlan {
