@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_client::files::{create_public_directory, read_text, publish};
+use quorate_client::files::{create_public_directory, publish, read_text};
 use serde_json::{Value, json};
 
 use super::descriptor::Descriptor;

@@ -7,7 +7,7 @@
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
 
-use quorate_client::files::{FileError, create_directory, read_text, write_secret};
+use quorate_client::files::{FileError, create_public_directory, read_text, write_secret};
 use quorate_client::{Client, PutOptions, Transaction};
 use quorate_signature::SecretKey;
 
@@ -47,7 +47,7 @@ pub struct Rotated {
 impl Rotation {
     /// Starts a successor, and writes its files. The previous private key is not needed.
     pub async fn run(&self, client: &Client, ledger: &str) -> Result<Rotated, Error> {
-        create_directory(&self.directory)?;
+        create_public_directory(&self.directory)?;
         // With two rotations at a time, the earlier key could replace the later one.
         let _lock = lock(&self.directory)?;
         let files =

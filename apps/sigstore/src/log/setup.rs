@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use quorate_client::files::{create_directory, read_text, write_secret};
+use quorate_client::files::{create_public_directory, read_text, write_secret};
 use quorate_client::{Client, Precondition, Transaction};
 use quorate_core::tree::Frontier;
 use quorate_signature::SecretKey;
@@ -71,7 +71,7 @@ impl Setup {
         let descriptor =
             Descriptor::new(&self.url, &SecretKey::from_pem(pem.as_bytes()).map_err(invalid)?.public_key())?;
         if !exists {
-            create_directory(&self.directory)?;
+            create_public_directory(&self.directory)?;
             write_secret(&path, pem.as_bytes())?;
         } else if self.directory.join(Self::TRUSTED_ROOT).exists() {
             // Two logs with one key would sign conflicting checkpoints.
