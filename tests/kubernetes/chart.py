@@ -53,9 +53,11 @@ def previous_manifests(world):
 
 
 def comparable(objects):
-    """Leaves out what has changed on purpose: the operator's permissions, and how a StatefulSet's Pods are started and replaced."""
+    """Leaves out what has changed on purpose: hardening, the operator's permissions, and how a StatefulSet's Pods are managed."""
     for (kind, _), found in objects.items():
         found.pop("rules", None)
+        if kind == "QuorateCluster":
+            found["spec"].pop("hardened", None)
         if kind == "Deployment":
             # The previous chart did not set it.
             found["spec"]["template"]["spec"]["containers"][0]["livenessProbe"].setdefault("failureThreshold", 6)
@@ -125,6 +127,7 @@ def values(world):
         release = [f"release-{number}", "--namespace", f"release-{number}", "--create-namespace", "--skip-crds"]
         run("helm", "install", release[0], f"{previous}/chart", *release[1:], *tags, "-f", "-", input=json.dumps(given))
         run("helm", "upgrade", release[0], CHART, *release[1:], "--reuse-values")
+        assert "hardened: true" not in run("helm", "get", "manifest", *release[:3])
         run("helm", "uninstall", *release[:3])
     yield f"values for {PREVIOUS} render the same, and their releases upgrade"
     check_refusals(previous)
