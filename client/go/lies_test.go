@@ -105,9 +105,10 @@ func lieTests(index *uint64) map[string][]lieTest {
 
 func TestEveryLieHasATest(t *testing.T) {
 	source := string(must(os.ReadFile("../../tests/liar/src/lie.rs")).or(t))
-	// These are told to other nodes, or in administrative calls, which this client does not make.
+	// These are told to other nodes, to backups, or in administrative calls, which this client does not make.
 	notApplicable := []string{
 		"dated-ahead", "equivocation", "another-block", "altered-snapshot", "false-success", "hidden-hardening", "feigned-revocation",
+		"old-checkpoint",
 	}
 	tests := lieTests(nil)
 	names := regexp.MustCompile(`\(Lie::\w+, "(.+)"\)`).FindAllStringSubmatch(source, -1)

@@ -86,11 +86,10 @@ fn without_a_home_everything_can_be_given() {
         assert_says(&run(&cluster, &variables, &known_only), 2, &["--trust-dir", "QUORATE_TRUST_DIR"]);
     }
 
-    // An empty variable counts as unset, unless that would weaken a check.
-    let empty =
-        ["QUORATE_CONTEXT", "QUORATE_LEDGER", "QUORATE_TIMEOUT", "QUORATE_TRUST_DIR"].map(|name| (name, ""));
+    // An empty variable counts as unset, unless that would weaken a check, or choose another cluster or ledger.
+    let empty = ["QUORATE_TIMEOUT", "QUORATE_TRUST_DIR"].map(|name| (name, ""));
     assert_says(&run(&cluster, &empty, &with_trust), 0, &[]);
-    for name in ["QUORATE_TRUST_DIR", "QUORATE_KNOWN_ONLY"] {
+    for name in ["QUORATE_TRUST_DIR", "QUORATE_KNOWN_ONLY", "QUORATE_CONTEXT", "QUORATE_LEDGER"] {
         assert_says(&run(&cluster, &[(name, "")], &get), 2, &[name]);
     }
     assert_says(

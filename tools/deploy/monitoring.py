@@ -71,7 +71,7 @@ def start_cluster(cluster):
     for config in cluster.folder.glob("cluster/node-*/quorate.toml"):
         config.write_text(f'{config.read_text()}\n[[witness]]\nname = "auditor"\nurl = "http://{witness}"\nvkey = "{vkey}"\n')
     nodes = cluster.start_nodes()
-    auditor = cluster.start("auditor", cluster.quorate, "audit", "--dir", "audit", "--listen", metrics,
+    auditor = cluster.start("auditor", cluster.quorate, "audit", "--dir", "audit", "--listen", metrics, "--show-private-ledgers",
                             "--witness-listen", witness, "--witness-logs", "cluster/client/default.policy")
     return nodes, auditor, metrics
 

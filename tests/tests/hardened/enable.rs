@@ -124,7 +124,7 @@ fn a_refused_attempt_keeps_its_recovery_key_and_earlier_invitations_are_void() {
     assert_eq!(fs::read(&key_file).unwrap(), key);
     ok(&holder(&cluster, "recovery/recovery"), "ledger freeze default");
     let refused = cluster.join(invited, &invitation);
-    assert!(refused.code != 0 && refused.stderr.contains("hardened"), "{refused:?}");
+    assert!(refused.code != 0 && refused.stderr.contains("cluster's hardening"), "{refused:?}");
 }
 
 #[test]

@@ -87,9 +87,9 @@ async fn the_retry_of_a_committed_lift_is_answered_after_the_right_has_ended() {
     let size = world.size();
 
     assert_eq!(commit(&mut client, lift.clone()).await, Ok(by("app", Stamp::Approver)));
-    // Other writes under the same key get the earlier transaction too, and are not made.
+    // Other writes under the same key are not made.
     let other = v1::CommitRequest { writes: vec![marked("other", Mark::Lift)], ..lift };
-    assert!(client.commit(other).await.unwrap().into_inner().known);
+    assert_eq!(commit(&mut client, other).await, Err("idempotency_key_reused".to_owned()));
     let again = world.request(vec![marked("k", Mark::Lift)]);
     assert_eq!(commit(&mut client, again).await, Err("sealed".to_owned()));
     assert_eq!(world.size(), size);
