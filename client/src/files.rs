@@ -122,8 +122,13 @@ pub fn publish(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
     write_named(path, bytes, |file| quorate_files::replace(file, bytes, Readers::Everyone))
 }
 
-fn write_named(path: &Path, bytes: &[u8], to_file: impl FnOnce(&Path) -> io::Result<()>) -> Result<(), FileError> {
-    let write = |target: PathBuf| if is_stream(&target) { write_through(&target, bytes) } else { to_file(&target) };
+fn write_named(
+    path: &Path,
+    bytes: &[u8],
+    to_file: impl FnOnce(&Path) -> io::Result<()>,
+) -> Result<(), FileError> {
+    let write =
+        |target: PathBuf| if is_stream(&target) { write_through(&target, bytes) } else { to_file(&target) };
     follow_links(path).and_then(write).map_err(FileError::io("write", path))
 }
 

@@ -13,7 +13,7 @@ use std::{
 
 use nfq::{Message, Queue, Verdict};
 use quorate_tests::clock::now;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
 use crate::{

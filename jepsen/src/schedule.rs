@@ -5,7 +5,7 @@
 use std::{fmt, time::Duration};
 
 use rand::{
-    Rng as _, SeedableRng as _,
+    RngExt as _, SeedableRng as _,
     seq::{IndexedRandom as _, SliceRandom as _},
 };
 use rand_chacha::ChaCha8Rng;

@@ -8,7 +8,6 @@ process ends.
 
 import collections
 import contextlib
-import ctypes
 import fcntl
 import json
 import os
@@ -25,7 +24,6 @@ from collections.abc import Iterable, Iterator
 
 from machine import free_ports, need
 
-CLONE_NEWNET = 0x4000_0000
 TUNSETIFF, IFF_TUN, IFF_NO_PI = 0x4004_54CA, 0x0001, 0x1000
 TUN, DEVICE = "/dev/net/tun", "distance"
 # As on loopback. The relay's cost is per packet, so large packets keep it low.
@@ -48,16 +46,15 @@ def ip(*commands: str) -> str:
 
 @contextlib.contextmanager
 def private_namespace() -> Iterator[None]:
-    # The os module has these calls only from Python 3.12.
-    libc = ctypes.CDLL(None, use_errno=True)
     with open("/proc/thread-self/ns/net", "rb") as original:
-        if libc.unshare(CLONE_NEWNET):
-            raise RuntimeError(f"cannot create a network namespace: {os.strerror(ctypes.get_errno())}")
+        try:
+            os.unshare(os.CLONE_NEWNET)
+        except OSError as error:
+            raise RuntimeError(f"cannot create a network namespace: {error.strerror}") from error
         try:
             yield
         finally:
-            if libc.setns(original.fileno(), CLONE_NEWNET):
-                raise RuntimeError(f"cannot leave the network namespace: {os.strerror(ctypes.get_errno())}")
+            os.setns(original, os.CLONE_NEWNET)
 
 
 class Network:

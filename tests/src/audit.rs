@@ -99,7 +99,7 @@ fn tiles(fetch: &impl Fetch, ledger: &str, leaf_hashes: Vec<Hash>) -> Result<(),
         for (number, hashes) in below.chunks(TILE).enumerate() {
             check_tile(fetch, &tile_path(ledger, &level.to_string(), number, hashes.len()), hashes)?;
         }
-        below = below.chunks_exact(TILE).map(oracle::log_root).collect();
+        below = below.as_chunks::<TILE>().0.iter().map(|tile| oracle::log_root(tile)).collect();
     }
     Ok(())
 }

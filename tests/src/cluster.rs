@@ -29,21 +29,18 @@ const READY_IN: Duration = Duration::from_secs(30);
 const FIRST_PORT: u16 = 30_000;
 const PORTS: u16 = 32_768 - FIRST_PORT;
 
-/// The `quorate` binary: `QUORATE_BIN`, or the one beside the test. A test that asks for it waits for its turn first.
+/// The `quorate` binary: `QUORATE_BIN`, or the one that was built with the test. A test that asks for it waits for its turn first.
 pub fn binary() -> PathBuf {
     turn::wait();
     if let Some(path) = std::env::var_os("QUORATE_BIN") {
         return path.into();
     }
     let test = std::env::current_exe().unwrap_or_default();
-    let folder = test.parent().and_then(Path::parent).unwrap_or(Path::new("."));
-    let binary = folder.join("quorate");
-    assert!(
-        binary.exists(),
-        "{} does not exist: run `cargo build` first, or set QUORATE_BIN",
-        binary.display()
-    );
-    binary
+    // Cargo puts tests and examples at different depths below the programs.
+    let binary = test.ancestors().map(|folder| folder.join("quorate")).find(|path| path.is_file());
+    binary.unwrap_or_else(|| {
+        panic!("no quorate was built with {}: run `cargo build`, or set QUORATE_BIN", test.display())
+    })
 }
 
 /// One node.

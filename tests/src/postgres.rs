@@ -150,8 +150,13 @@ fn certificates() -> Result<Vec<(&'static str, String)>, rcgen::Error> {
     };
     let mut authority = parameters("authority", 1, &[])?;
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate()?)?;
-    let (server, client, past) = (KeyPair::generate()?, KeyPair::generate()?, date_time_ymd(2020, 1, 1));
+    let authority =
+        CertifiedIssuer::self_signed(authority, KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?)?;
+    let (server, client, past) = (
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?,
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?,
+        date_time_ymd(2020, 1, 1),
+    );
     let revoked = RevokedCertParams {
         serial_number: 2_u64.into(),
         revocation_time: past,

@@ -39,7 +39,11 @@ pub(crate) fn restored(cluster: &Cluster) -> Cluster {
     let backup = cluster.path().join("backup");
     let mut restored = Cluster::made_by(3, |out| {
         let mut restore = Command::new(binary());
-        restore.args(["backup", "restore", "--policy", &cluster.policies()]).arg(&backup).arg("--out").arg(out);
+        restore
+            .args(["backup", "restore", "--policy", &cluster.policies()])
+            .arg(&backup)
+            .arg("--out")
+            .arg(out);
         restore
     });
     restored.start_all();

@@ -23,7 +23,11 @@ const DRIFT: i32 = 6;
 /// A file for the cluster `test.example/NAME`, with the files that it names.
 fn file(cluster: &Cluster, name: &str, tokens: &TokenSigner) -> String {
     tokens.write_keys(cluster, "keys.json");
-    fs::write(cluster.path().join("release.pub"), KeyPair::generate().unwrap().public_key_pem()).unwrap();
+    fs::write(
+        cluster.path().join("release.pub"),
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap().public_key_pem(),
+    )
+    .unwrap();
     format!(
         r#"cluster = "test.example/{name}"
 ledgers = [{{ name = "builds", retrust = "explicit" }}]
@@ -216,7 +220,11 @@ fn unusual_states_survive_an_export_and_a_frozen_ledger_blocks_only_itself() {
     assert_eq!(ok(&admin, "apply deployment.toml --dry-run --prune").stdout, IN_SYNC, "{export:?}");
 
     // A frozen ledger does not hold up the other changes.
-    fs::write(cluster.path().join("second.pub"), KeyPair::generate().unwrap().public_key_pem()).unwrap();
+    fs::write(
+        cluster.path().join("second.pub"),
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap().public_key_pem(),
+    )
+    .unwrap();
     ok(&admin, "ledger freeze sigstore --reason test");
     save(&cluster, "ledgers = [{ name = 'new' }]\nsigners = [{ name = 'second', key_file = 'second.pub' }]");
     prints(&run(&admin, "apply deployment.toml"), 5, &["+ ledger new\n", "! signer second"]);
@@ -282,7 +290,11 @@ fn the_deployment_guide_has_at_most_twelve_commands_and_a_valid_file() {
     assert!(commands.contains(&["apply", ""]) && commands.len() <= 12, "{commands:?}");
 
     let directory = tempfile::tempdir().unwrap();
-    fs::write(directory.path().join("cosign.pub"), KeyPair::generate().unwrap().public_key_pem()).unwrap();
+    fs::write(
+        directory.path().join("cosign.pub"),
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap().public_key_pem(),
+    )
+    .unwrap();
     let file: Vec<_> =
         lines.iter().filter(|(kind, _)| kind.ends_with("deployment.toml")).map(|(_, line)| *line).collect();
     assert_eq!(Declaration::parse(&file.join("\n"), directory.path()).unwrap().issuers.len(), 2);

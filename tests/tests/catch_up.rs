@@ -10,7 +10,7 @@ use quorate_tests::{
     http,
     shell::operate,
 };
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
 /// Writes while the node is away.

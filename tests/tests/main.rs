@@ -2,7 +2,6 @@
 //!
 //! `tools/dev-cargo test --workspace --test cluster membership::` runs the tests of one module. Tests run in parallel, except
 //! for the modules that `tests/src/turn.rs` lists.
-#![expect(clippy::unwrap_used, reason = "tests")]
 
 // What clients may rely on.
 mod bad_requests;

@@ -94,13 +94,17 @@ fn only_the_files_that_are_meant_to_be_published_can_be_read_by_other_users() {
     run(&shell, OFFLINE);
 
     // A node's directory is private as a whole, but the files of the other commands must not depend on their directory.
-    let nodes = r"\( -path ./new -o -path ./restored -o -path ./recovered -o -path ./joined -o -path ./dev \)";
+    let nodes =
+        r"\( -path ./new -o -path ./restored -o -path ./recovered -o -path ./joined -o -path ./dev \)";
     let find = |condition: &str| {
         let names = r"sed -E 's/^..//; s/[0-9a-f]{64}/HASH/; s,^man/.*,man/PAGE,'";
         let found = done(shell.script(&format!("cd out; find . {condition} | {names}"))).stdout;
         found.lines().map(str::to_owned).collect::<BTreeSet<_>>()
     };
-    assert_eq!(find("-type d ! -perm /011 -prune -o -type f -perm /066 -print"), PUBLISHED.map(str::to_owned).into());
+    assert_eq!(
+        find("-type d ! -perm /011 -prune -o -type f -perm /066 -print"),
+        PUBLISHED.map(str::to_owned).into()
+    );
     let open = find(&format!("{nodes} -prune -o -type f -perm /066 ! -name '*.crt' -print"));
     assert_eq!(open, PUBLISHED.map(str::to_owned).into());
 }
@@ -113,8 +117,13 @@ fn every_command_with_an_option_for_its_output_is_run_above() {
     let reference = std::fs::read_to_string(root().join("docs/reference/cli.md")).unwrap();
     let mut command = "";
     for line in reference.lines() {
-        command = line.trim_start_matches('#').strip_prefix(' ').filter(|_| line.starts_with("##")).unwrap_or(command);
-        let option = OPTIONS.iter().map(|name| format!("--{name} ")).find(|it| line.starts_with(&format!("| `{it}")));
+        command = line
+            .trim_start_matches('#')
+            .strip_prefix(' ')
+            .filter(|_| line.starts_with("##"))
+            .unwrap_or(command);
+        let option =
+            OPTIONS.iter().map(|name| format!("--{name} ")).find(|it| line.starts_with(&format!("| `{it}")));
         if let Some(option) = option.filter(|_| !ONLY_READ.contains(&command)) {
             let mut lines = ONLINE.lines().chain(OFFLINE.lines());
             assert!(lines.any(|it| it.starts_with(command) && it.contains(&option)), "{command} {option}");

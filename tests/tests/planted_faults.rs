@@ -126,7 +126,7 @@ fn serve(leaves: &[Vec<u8>]) -> Recorded {
             let bytes = tile.iter().flat_map(|hash| *hash.as_bytes()).collect();
             served.insert(path(&level.to_string(), number, tile.len()), bytes);
         }
-        hashes = hashes.chunks_exact(TILE).map(oracle::log_root).collect();
+        hashes = hashes.as_chunks::<TILE>().0.iter().map(|tile| oracle::log_root(tile)).collect();
     }
     Recorded(served)
 }

@@ -59,7 +59,11 @@ fn a_survivor_yields_what_the_first_policy_accepts() {
 
     let mut restored = Cluster::made_by(1, |out| {
         let mut restore = std::process::Command::new(binary());
-        restore.args(["backup", "restore", "--policy", &cluster.policies()]).arg(cluster.path().join("backup")).arg("--out").arg(out);
+        restore
+            .args(["backup", "restore", "--policy", &cluster.policies()])
+            .arg(cluster.path().join("backup"))
+            .arg("--out")
+            .arg(out);
         restore
     });
     restored.start_all();

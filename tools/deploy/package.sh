@@ -140,16 +140,19 @@ service_life() {
 
 wheels() {
   say "wheels: the client-only program and the Python library"
-  local tree
+  local tree python
   new_system wheels "" python3-venv || return 0
+  # The library needs a newer Python than Debian's, which is installed only for the shared libraries that this one uses.
+  python="$(python3 -c 'import sys; print(sys.base_prefix)')"
+  [ "$python" = /usr ] || cp -a --parents "$python" "$tree"
   cp "$(dist_file "quorate_cli-*_$(uname -m).whl")" "$(dist_file "quorate-*_$(uname -m).whl")" "$tree/release"
   cp "$quorate" "$tree/release/server"
-  inside wheels wheels_inside
+  inside wheels wheels_inside "$python"
 }
 
 wheels_inside() {
   local command status
-  python3 -m venv /venv
+  "$1/bin/python3" -m venv /venv
   /venv/bin/pip install --no-index /release/*.whl
   for command in 'server --config quorate.toml' dev join recover downgrade 'backup restore' 'doctor --config quorate.toml'; do
     status=0

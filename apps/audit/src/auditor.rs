@@ -346,7 +346,7 @@ impl Tables<'_> {
     fn forget_before(&mut self, time: Micros) -> Result<(), redb::Error> {
         let end = time.to_be_bytes();
         let mut gone = Vec::new();
-        for row in self.expiry.range::<&[u8]>(..end.as_slice())? {
+        for row in self.expiry.range(..end.as_slice())? {
             gone.push(row?.0.value().to_vec());
         }
         for row in gone {

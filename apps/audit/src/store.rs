@@ -21,6 +21,7 @@ use quorate_core::position::{Epoch, LogIndex, Micros, TreeSize};
 use quorate_core::tree::Frontier;
 use quorate_ledger::effects::BucketSummary;
 use quorate_ledger::view::{LeafCursor, LeafSource, LedgerId};
+use redb::backends::FileBackend;
 use redb::{
     Database, ReadableDatabase as _, ReadableTable, StorageError, Table, TableDefinition, WriteTransaction,
 };
@@ -196,7 +197,7 @@ impl Store {
         let read = self.database.begin_read().map_err(|error| self.error(error))?;
         let table = read.open_table(BUCKETS).map_err(|error| self.error(error))?;
         let mut buckets = Vec::new();
-        for row in table.range::<&[u8]>(..).map_err(|error| self.error(error))? {
+        for row in table.range(..).map_err(|error| self.error(error))? {
             let (key, value) = row.map_err(|error| self.error(error))?;
             let summary =
                 decode_bucket(value.value()).ok_or_else(|| self.damaged("a bucket does not decode"))?;
@@ -210,7 +211,7 @@ impl Store {
 pub(crate) fn open_database(path: &Path, cache_bytes: usize) -> Result<Database, redb::DatabaseError> {
     let file = quorate_files::options(quorate_files::Readers::Owner).read(true).open(path)?;
     quorate_files::sync_parent(path)?;
-    Database::builder().set_cache_size(cache_bytes).create_file(file)
+    Database::builder().set_cache_size(cache_bytes).create_with_backend(FileBackend::new(file))
 }
 
 fn database_error(path: &Path, source: impl Into<redb::Error>) -> StoreError {
@@ -319,7 +320,7 @@ impl LeafCursor for &Leaves<'_, '_> {
         count: usize,
         mut each: impl FnMut(LogIndex, Option<u16>, &[u8], &[u8]),
     ) -> Result<(), StorageError> {
-        for row in self.0.range::<&[u8]>(first..)?.take(count) {
+        for row in self.0.range(first..)?.take(count) {
             let (key, value) = row?;
             // A malformed row leaves a gap, which the tree's hashes reveal.
             if let Some((index, fixed)) = decode_leaf(value.value()) {

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use rand::RngCore as _;
+use rand::Rng as _;
 
 use crate::error::Error;
 use crate::keys::Rng;

@@ -1,6 +1,6 @@
 //! The keys of a benchmark: a prefix and a number, spread over the key space; and random bytes.
 
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 
 use crate::error::Error;
 

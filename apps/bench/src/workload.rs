@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::StreamExt as _;
 use futures::stream::{self, TryStreamExt as _};
 use quorate_client::{Ledger, Query, ReadOptions, Transaction, Wait};
-use rand::RngCore as _;
+use rand::Rng as _;
 
 use crate::choice::Choice;
 use crate::config::{Call, Config};

@@ -67,7 +67,13 @@ pub(crate) async fn read(
 
 impl Batch {
     /// Adds a verified leaf, and returns whether it ends a block.
-    fn push(&mut self, ledger: &str, entry: LogEntry, scope: Scope, erasures: &Erasures) -> Result<bool, Error> {
+    fn push(
+        &mut self,
+        ledger: &str,
+        entry: LogEntry,
+        scope: Scope,
+        erasures: &Erasures,
+    ) -> Result<bool, Error> {
         let index = LogIndex::new(entry.index);
         let entry = EntryParts::try_from(entry).map_err(|_| Error::Newer(index))?;
         let leaf = Leaf::decode(&entry.leaf).map_err(|_| Error::Newer(index))?;
@@ -85,7 +91,8 @@ impl Batch {
                 is_stored = true;
                 // A node or an archive may still have such a value, but it must not reach the database's files.
                 let stand_in = stand_ins::find(erasures, ledger, (index, position), &operation);
-                let contents = contents.filter(|_| stand_in.is_none()).map(|it| scope.reduce(&operation.key, it));
+                let contents =
+                    contents.filter(|_| stand_in.is_none()).map(|it| scope.reduce(&operation.key, it));
                 self.bytes +=
                     encoded.len() + contents.as_ref().map_or(0, |it| it.value.len() + it.attributes.len());
                 self.operations.push(rows::operation(&transaction, position, &operation, contents, stand_in));

@@ -36,7 +36,7 @@ fn entry(key: &KeyPair, message: &str) -> Entry {
 
 #[test]
 fn batches_continue_the_tree_across_tile_boundaries() {
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let entries = ["a", "b", "c", "d", "e"].map(|message| entry(&key, message));
     for (size, subtrees) in
         [(0, vec![]), (3, vec![]), (251, vec![(1, 0)]), (256, vec![]), (65_534, vec![(1, 255), (2, 0)])]
@@ -94,8 +94,11 @@ fn transaction(writes: impl IntoIterator<Item = (Key, Vec<u8>)>) -> TransactionR
 
 #[test]
 fn the_audit_finds_every_fault_planted_in_a_batch() {
-    let (key, mut signers, mut replay) =
-        (KeyPair::generate().unwrap(), Signers::default(), Replay::default());
+    let (key, mut signers, mut replay) = (
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+        Signers::default(),
+        Replay::default(),
+    );
     signers.allow("release", &Rule::key(&public(&key))).unwrap();
     replay.apply(&transaction([(layout::SIGNERS, encode(&signers))])).unwrap();
     let batch = |entries: &[Entry]| transaction(Batch::new(&Frontier::new(), entries).writes);
@@ -131,7 +134,7 @@ fn the_audit_finds_every_fault_planted_in_a_batch() {
     let forged = String::from_utf8_lossy(entry(&key, "a").body()).replace(&signed, &other);
     for (entry, words) in [
         (Entry::parse(forged.as_bytes()).unwrap(), "does not match"),
-        (entry(&KeyPair::generate().unwrap(), "a"), "not registered"),
+        (entry(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(), "a"), "not registered"),
     ] {
         let finding = replay.clone().apply(&batch(&[entry])).unwrap_err().to_string();
         assert!(finding.contains(words), "{finding}");
@@ -142,7 +145,8 @@ fn authority(
     name: &str,
     parent: Option<&CertifiedIssuer<'static, KeyPair>>,
 ) -> CertifiedIssuer<'static, KeyPair> {
-    let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
+    let (mut params, key) =
+        (CertificateParams::default(), KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap());
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.distinguished_name.push(DnType::CommonName, name);
     match parent {
@@ -163,7 +167,10 @@ fn certificate(
     params.custom_extensions =
         vec![CustomExtension::from_oid_content(&[1, 3, 6, 1, 4, 1, 57264, 1, 1], ISSUER.into())];
     change(&mut params);
-    Credential::from_certificate(params.signed_by(&KeyPair::generate().unwrap(), by).unwrap().der()).unwrap()
+    Credential::from_certificate(
+        params.signed_by(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(), by).unwrap().der(),
+    )
+    .unwrap()
 }
 
 #[test]
@@ -214,7 +221,7 @@ fn a_certificate_is_admitted_only_if_everything_matches() {
 
 #[test]
 fn a_compressed_key_has_the_same_id() {
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let point = key.public_key_raw();
     let header = hex::decode("3039301306072a8648ce3d020106082a8648ce3d030107032200").unwrap();
     let compressed = [&header[..], &[2 + point[64] % 2], &point[1..33]].concat();

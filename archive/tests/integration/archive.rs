@@ -191,7 +191,7 @@ pub(crate) struct Interrupted(pub(crate) Folder, pub(crate) AtomicUsize);
 
 impl Interrupted {
     fn change(&self) -> Result<(), ArchiveError> {
-        let left = self.1.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
+        let left = self.1.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
         let cut = || ArchiveError::Busy { path: self.0.path(""), hint: String::new() };
         left.map(drop).map_err(|_| cut())
     }

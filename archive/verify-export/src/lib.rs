@@ -132,7 +132,7 @@ fn tiles(dir: &Path, mut below: Vec<Hash>) -> Outcome<()> {
                 return Err(format!("{} does not follow from the leaves", path.display()).into());
             }
         }
-        let full = below.chunks_exact(TILE);
+        let full = below.as_chunks::<TILE>().0.iter();
         below = full.map(|tile| tile.iter().copied().collect::<Frontier>().root()).collect();
     }
     Ok(())

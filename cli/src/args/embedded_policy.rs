@@ -24,10 +24,15 @@ impl EmbeddedPolicyArgs {
             return Ok((global.archive_policy(extend)?, "given"));
         }
         if global.has_flag("policy") {
-            return Err(CliError::usage("--policy and --trust-embedded-policy each name a policy", "give only one of them"));
+            return Err(CliError::usage(
+                "--policy and --trust-embedded-policy each name a policy",
+                "give only one of them",
+            ));
         }
         let fingerprint = inside.fingerprint();
-        global.output().warn(&format!("the signers are not checked: the embedded policy has the fingerprint {fingerprint}"));
+        global.output().warn(&format!(
+            "the signers are not checked: the embedded policy has the fingerprint {fingerprint}"
+        ));
         Ok((inside.clone(), "inside"))
     }
 }

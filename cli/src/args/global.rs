@@ -179,8 +179,14 @@ impl Global {
 
     /// The same settings with another client certificate.
     pub(crate) fn with_certificate(&self, cert: PathBuf, key: PathBuf) -> Self {
-        let flags = self.flags.iter().map(String::as_str).filter(|flag| *flag != "api-key-file").chain(["cert"]);
-        Self { cert: Some(cert), cert_key: Some(key), flags: flags.map(str::to_owned).collect(), ..self.clone() }
+        let flags =
+            self.flags.iter().map(String::as_str).filter(|flag| *flag != "api-key-file").chain(["cert"]);
+        Self {
+            cert: Some(cert),
+            cert_key: Some(key),
+            flags: flags.map(str::to_owned).collect(),
+            ..self.clone()
+        }
     }
 
     /// The settings in use: flags and variables over the selected context.

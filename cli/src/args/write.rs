@@ -82,7 +82,7 @@ impl Condition {
             return Some((Precondition::Exists(key), "--if-exists".to_owned()));
         }
         if let Some(number) = self.if_revision {
-            let revision = Some(Revision::new(number)).filter(|_| number != 0);
+            let revision = (number != 0).then_some(Revision::new(number));
             return Some((Precondition::RevisionEquals(key, revision), format!("--if-revision {number}")));
         }
         let at = unmodified_after?;

@@ -198,7 +198,7 @@ fn folder_of(context: &Context) -> Option<&Path> {
     let folder = context.trust_dir.as_deref()?.parent()?;
     let is_ours = context.cacert.as_deref() == Some(&folder.join("client/authority.crt"))
         && context.cert.as_deref() == Some(&folder.join("operator/operator.crt"));
-    Some(folder).filter(|_| is_ours)
+    is_ours.then_some(folder)
 }
 
 /// Whether the context is of a cluster of `quorate dev` that does not run.

@@ -132,24 +132,21 @@ fn report(session: &Session, args: &Args, proof: &Path, summary: &Summary) -> Re
 }
 
 fn begin(path: &Path, overwrite: bool) -> Result<Draft, CliError> {
-        let existing = path.metadata().ok();
-        let name = path
-            .file_name()
-            .filter(|_| path != Path::new("-") && existing.as_ref().is_none_or(|it| it.is_file()));
-        let name = name.ok_or_else(|| {
-            CliError::usage(
-                format!("{} is not a regular file", path.display()),
-                "name a file, such as march.csv",
-            )
-        })?;
-        if existing.is_some() && !overwrite {
-            return Err(CliError::usage(
-                format!("{} exists", path.display()),
-                "choose another name, or add --overwrite",
-            ));
-        }
-        let directory = path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."));
-        let target =
-            path.canonicalize().or_else(|_| directory.canonicalize().map(|directory| directory.join(name)));
+    let existing = path.metadata().ok();
+    let name = path
+        .file_name()
+        .filter(|_| path != Path::new("-") && existing.as_ref().is_none_or(|it| it.is_file()));
+    let name = name.ok_or_else(|| {
+        CliError::usage(format!("{} is not a regular file", path.display()), "name a file, such as march.csv")
+    })?;
+    if existing.is_some() && !overwrite {
+        return Err(CliError::usage(
+            format!("{} exists", path.display()),
+            "choose another name, or add --overwrite",
+        ));
+    }
+    let directory = path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."));
+    let target =
+        path.canonicalize().or_else(|_| directory.canonicalize().map(|directory| directory.join(name)));
     target.and_then(|target| Draft::new(&target, Readers::Owner)).map_err(CliError::io("write", path))
 }

@@ -8,7 +8,16 @@ use super::{CliError, Exit};
 impl From<AccessError> for CliError {
     fn from(error: AccessError) -> Self {
         let message = error.to_string();
-        let (exit, next) = match error {
+        let exit = match error {
+            AccessError::UnknownPrincipal(_)
+            | AccessError::NoGrants(_)
+            | AccessError::UnknownGrant(_)
+            | AccessError::UnknownKey { .. }
+            | AccessError::UnknownIssuer(_)
+            | AccessError::UnknownRule { .. } => Exit::NotFound,
+            _ => Exit::Usage,
+        };
+        let next = match error {
             AccessError::Client(error) => return error.into(),
             AccessError::NotApplied | AccessError::UnreadableRecord(_) | AccessError::Record { .. } => {
                 return Self::other(message);
@@ -20,68 +29,42 @@ impl From<AccessError> for CliError {
                     "give --url as the provider's tokens have it, such as https://gitlab.example; for a CA, give --ca-file",
                 );
             }
-            AccessError::UnknownPrincipal(_) => {
-                (Exit::NotFound, "`quorate access list` lists the principals".to_owned())
+            AccessError::UnknownPrincipal(_) => "`quorate access list` lists the principals".to_owned(),
+            AccessError::PrincipalExists(name) => format!(
+                "`quorate access grant {name}` gives it another role, `quorate access key {name}` another key"
+            ),
+            AccessError::PreviousOwner(name) => format!(
+                "for a new owner, run `quorate access revoke {name} --all` first; for the same one, use `quorate access grant`"
+            ),
+            AccessError::NoGrants(name) => format!(
+                "`quorate access add {name} --role ROLE --ledger NAME` adds a principal with its first role and key"
+            ),
+            AccessError::UnknownGrant(_) => {
+                "`quorate access list` lists the roles, each with its ledger as it was given".to_owned()
             }
-            AccessError::PrincipalExists(name) => (
-                Exit::Usage,
-                format!(
-                    "`quorate access grant {name}` gives it another role, `quorate access key {name}` another key"
-                ),
-            ),
-            AccessError::PreviousOwner(name) => (
-                Exit::Usage,
-                format!(
-                    "for a new owner, run `quorate access revoke {name} --all` first; for the same one, use `quorate access grant`"
-                ),
-            ),
-            AccessError::NoGrants(name) => (
-                Exit::NotFound,
-                format!(
-                    "`quorate access add {name} --role ROLE --ledger NAME` adds a principal with its first role and key"
-                ),
-            ),
-            AccessError::UnknownGrant(_) => (
-                Exit::NotFound,
-                "`quorate access list` lists the roles, each with its ledger as it was given".to_owned(),
-            ),
-            AccessError::UnknownKey { .. } => {
-                (Exit::NotFound, "`quorate access list` lists the keys".to_owned())
-            }
+            AccessError::UnknownKey { .. } => "`quorate access list` lists the keys".to_owned(),
             AccessError::AmbiguousKey(_) => {
-                (Exit::Usage, format!("give more digits of its id, at least {MIN_KEY_ID_DIGITS}"))
+                format!("give more digits of its id, at least {MIN_KEY_ID_DIGITS}")
             }
-            AccessError::KeyInUse { .. } => (Exit::Usage, "give each principal its own key".to_owned()),
-            AccessError::RevokedKey(_) => {
-                (Exit::Usage, "generate a new private key, and a certificate for it".to_owned())
-            }
+            AccessError::KeyInUse { .. } => "give each principal its own key".to_owned(),
+            AccessError::RevokedKey(_) => "generate a new private key, and a certificate for it".to_owned(),
             AccessError::UnknownIssuer(_) | AccessError::UnknownRule { .. } => {
-                (Exit::NotFound, "`quorate access issuer list` lists them".to_owned())
+                "`quorate access issuer list` lists them".to_owned()
             }
-            AccessError::MissingRule(_) => (Exit::Usage, "give --name and --claim".to_owned()),
-            AccessError::DisabledIssuer(name) => (
-                Exit::Usage,
-                format!(
-                    "`quorate access issuer enable {name}` enables it with its rules; --url or --ca-file replaces it"
-                ),
+            AccessError::MissingRule(_) => "give --name and --claim".to_owned(),
+            AccessError::DisabledIssuer(name) => format!(
+                "`quorate access issuer enable {name}` enables it with its rules; --url or --ca-file replaces it"
             ),
-            AccessError::SameIssuer(name) => (
-                Exit::Usage,
-                format!(
-                    "add the rule to {name}, or distinguish the new issuer with --audience, --keys-url or --keys-file"
-                ),
+            AccessError::SameIssuer(name) => format!(
+                "add the rule to {name}, or distinguish the new issuer with --audience, --keys-url or --keys-file"
             ),
-            AccessError::OpenRule(rule) => (Exit::Usage, rule.advice()),
-            AccessError::WiderRule { issuer, principal, .. } => (
-                Exit::Usage,
-                format!(
-                    "replace it with `quorate apply`, or first run `quorate access issuer remove {issuer} --name {principal}`"
-                ),
+            AccessError::OpenRule(rule) => rule.advice(),
+            AccessError::WiderRule { issuer, principal, .. } => format!(
+                "replace it with `quorate apply`, or first run `quorate access issuer remove {issuer} --name {principal}`"
             ),
-            AccessError::KeySet(_) => (
-                Exit::Usage,
-                "nothing was stored; give the file that the provider publishes at its jwks_uri".to_owned(),
-            ),
+            AccessError::KeySet(_) => {
+                "nothing was stored; give the file that the provider publishes at its jwks_uri".to_owned()
+            }
         };
         Self::message(exit, message, next)
     }

@@ -40,7 +40,9 @@ pub mod variables;
 
 pub use account::{Account, AccountError};
 pub use context::{Context, Contexts, endpoint_list};
-pub use directories::{contexts_file, default_artifacts_dir, default_copies_dir, default_dev_dir, default_trust_dir};
+pub use directories::{
+    contexts_file, default_artifacts_dir, default_copies_dir, default_dev_dir, default_trust_dir,
+};
 pub use duration::{DurationError, parse_duration, parse_nonzero_duration};
 pub use error::{ContextError, UserDirectory};
 pub use overrides::{Overrides, path_in_list};

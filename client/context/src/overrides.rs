@@ -175,15 +175,20 @@ mod tests {
     fn the_variables_must_name_one_caller_or_none() {
         let with = |set: &[(&str, &str)]| {
             let value_of = |name: &str| set.iter().find(|it| name.strip_prefix("QUORATE_") == Some(it.0));
-            Overrides::from_variables(|name| value_of(name).map(|it| it.1.into())).map_err(|it| it.to_string())
+            Overrides::from_variables(|name| value_of(name).map(|it| it.1.into()))
+                .map_err(|it| it.to_string())
         };
         for name in ["API_KEY", "API_KEY_FILE", "CERT", "CERT_KEY"] {
-            assert!(with(&[(name, " ")]).unwrap_err().starts_with(&format!("QUORATE_{name} is set, but empty")));
+            assert!(
+                with(&[(name, " ")]).unwrap_err().starts_with(&format!("QUORATE_{name} is set, but empty"))
+            );
         }
         with(&[("CERT", "a.crt"), ("CERT_KEY", "a.key")]).unwrap();
         with(&[("API_KEY", ""), ("CERT", "a.crt"), ("CERT_KEY", "a.key")]).unwrap_err();
         for other in ["API_KEY_FILE", "CERT"] {
-            assert!(with(&[("API_KEY", "a"), (other, "b")]).unwrap_err().contains("each says who is calling"));
+            assert!(
+                with(&[("API_KEY", "a"), (other, "b")]).unwrap_err().contains("each says who is calling")
+            );
         }
     }
 }

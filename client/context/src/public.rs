@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use quorate_client::files::{FileError, create_directory, read_text, publish};
+use quorate_client::files::{FileError, create_directory, publish, read_text};
 use quorate_client::{Hash, Policy};
 use quorate_core::name::{LedgerName, Origin};
 use quorate_core::policy::PolicyFileError;

@@ -124,7 +124,8 @@ pub fn check_identity() -> Result<(), ContextError> {
 }
 
 pub(crate) fn check_identity_in(value_of: impl Fn(&str) -> Option<OsString>) -> Result<(), ContextError> {
-    let is_set = |variable: Variable| variable.interpret(value_of(variable.name)).map(|it| it.map(|_| variable.name));
+    let is_set =
+        |variable: Variable| variable.interpret(value_of(variable.name)).map(|it| it.map(|_| variable.name));
     let named = [is_set(API_KEY)?, is_set(API_KEY_FILE)?, is_set(CERT)?.or(is_set(CERT_KEY)?)];
     match named.into_iter().flatten().collect::<Vec<_>>()[..] {
         [name, other, ..] => Err(ContextError::InvalidVariable {
@@ -172,7 +173,8 @@ mod tests {
             for empty in ["", " ", "\r\n"] {
                 let read = variable.interpret(Some(empty.into()));
                 if [POLICY, TRUST_DIR, KNOWN_ONLY, CONFIG, CONTEXT, ENDPOINTS, AS, LEDGER].contains(variable)
- || [API_KEY, API_KEY_FILE, CERT, CERT_KEY].contains(variable) {
+                    || [API_KEY, API_KEY_FILE, CERT, CERT_KEY].contains(variable)
+                {
                     assert!(read.unwrap_err().to_string().contains(variable.name));
                 } else {
                     assert_eq!(read.unwrap(), None, "{}", variable.name);

@@ -1,7 +1,5 @@
 """Every interface gives the same status for the same artifacts. It needs them all, so ``make agreement`` runs it."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import json
@@ -165,7 +163,7 @@ def test_every_interface_agrees(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
         record(cluster)
         with gateway(cluster) as url:
             for interface, found in ask_everything(cluster, url).items():
-                assert dict(zip(EXPECTED, found)) == EXPECTED, interface
+                assert dict(zip(EXPECTED, found, strict=False)) == EXPECTED, interface
 
         wrapper = ImmudbWrapper(database="default")
         passed = {name for name in EXPECTED if wrapper.authenticate_file(name).get("verified")}
@@ -188,6 +186,6 @@ def test_every_interface_agrees(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
         found = lines(
             "go", "run", "-race", "-trimpath", ROOT / "tests/verdicts/ask.go", *digests, cwd=ROOT / "client/go"
         )
-        assert dict(zip(EXPECTED, found)) == {
+        assert dict(zip(EXPECTED, found, strict=False)) == {
             name: "undecided" if name in BEYOND_GO else status for name, status in EXPECTED.items()
         }

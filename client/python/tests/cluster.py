@@ -1,7 +1,5 @@
 """Clusters of real processes on the loopback address. Each ends only the processes that it started."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import random
@@ -14,8 +12,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from pathlib import Path
-
-    from typing_extensions import Self
+    from typing import Self
 
 READY_WITHIN = 240
 
@@ -99,6 +96,9 @@ class Cluster:
         try:
             with urllib.request.urlopen(f"http://127.0.0.1:{self.nodes[number][2]}/readyz", timeout=5):
                 return True
+        except urllib.error.HTTPError as error:
+            error.close()
+            return False
         except OSError:
             return False
 

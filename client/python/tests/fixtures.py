@@ -1,7 +1,5 @@
 """A cluster for the tests and for the examples in docstrings. ``QUORATE_BIN`` names the program."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The main job of the package, with nothing else installed. ``client/python/check-install`` runs it."""
 
-from __future__ import annotations
-
 import os
 import sys
 import tempfile

@@ -1,13 +1,12 @@
 """A machine of the build system in `test_pipeline`: does one thing, and prints the answer of the ledger."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys
 import tempfile
+from collections.abc import Callable
 from functools import partial
-from typing import Any, Callable
+from typing import Any
 
 from quorate import DeniedError
 from quorate.notary import ImmudbWrapper

@@ -7,8 +7,6 @@ in memory; but it writes one value to keys in a row, which is easier for the nod
 random ones, and its trust store is still a file, but in memory.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import itertools

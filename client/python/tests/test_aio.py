@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -20,7 +18,7 @@ def test_calls_run_at_once_and_can_be_cancelled(ledger_name: str) -> None:
             assert len([entry async for entry in ledger.scan("k/")]) == 300
             log = ledger.subscribe(max(each.index for each in written) + 1)
             with pytest.raises(asyncio.TimeoutError):
-                await asyncio.wait_for(log.__anext__(), 0.3)  # Python 3.9 has no anext
+                await asyncio.wait_for(anext(log), 0.3)
             assert (await ledger.get("k/7")).text == "x"
             with pytest.raises(quorate.RejectedError):
                 await ledger.commit(quorate.Transaction().put("k/7", "y").require_absent("k/7"))

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import asyncio
 import os
 import pickle
@@ -7,7 +5,7 @@ import signal
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -23,12 +21,12 @@ if TYPE_CHECKING:
 
 
 def test_a_value_keeps_what_was_said_about_it(ledger: Ledger) -> None:
-    until = datetime.now(timezone.utc) + timedelta(hours=1)
+    until = datetime.now(UTC) + timedelta(hours=1)
     written = ledger.put(b"\xff", "ä", content_type="text/plain", attributes={"b": "2", "a": "1"}, expires_at=until)
     entry = ledger.get(b"\xff")
     assert (entry.text, entry.content_type, entry.attributes) == ("ä", "text/plain", {"b": "2", "a": "1"})
     assert (entry.index, entry.revision, entry.expires_at) == (written.index, 1, until)
-    assert abs(written.time - datetime.now(timezone.utc)) < timedelta(minutes=1)
+    assert abs(written.time - datetime.now(UTC)) < timedelta(minutes=1)
 
 
 def test_keys_tell_why_they_have_no_value(ledger: Ledger) -> None:
@@ -157,6 +155,7 @@ def test_one_key_is_not_a_list_of_keys(keys: Any, ledger: Ledger) -> None:
         asyncio.run(quorate.aio.Client().ledger().get_many(keys))
 
 
+@pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")
 def test_a_forked_process_has_connections_of_its_own(ledger: Ledger) -> None:
     ledger.put("parent", "1")
     child = os.fork()

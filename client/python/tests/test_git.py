@@ -1,7 +1,5 @@
 """Commits that ``immudb_wrapper`` has notarized are found. It reads them with GitPython, so that is compared with."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """An iterator never ends early and loses no item, whatever interrupts it."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import fcntl

@@ -1,7 +1,5 @@
 """A client renews the login that the command line has saved, and chooses among its principals."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -1,7 +1,5 @@
 """What tools see of the package at run time."""
 
-from __future__ import annotations
-
 import importlib
 import inspect
 import pkgutil
@@ -31,10 +29,6 @@ def test_type_hints_resolve() -> None:
     hints = {each: typing.get_type_hints(each) for each in public_objects()}
     assert hints[quorate.Ledger.get]["return"] is quorate.Entry
     assert hints[quorate.aio.Client.ledger]["return"] is quorate.aio.Ledger
-    for each in hints:
-        # Python 3.9 cannot evaluate `A | B`, and a newer version would not notice.
-        written = getattr(each, "__annotations__", {}).values()
-        assert not [hint for hint in written if isinstance(hint, str) and "|" in hint], each
 
 
 def test_the_version_is_that_of_the_distribution() -> None:

@@ -4,8 +4,6 @@ Its parts run as processes of their own, as on their machines, and use the inter
 Meanwhile one node after the other is killed and started again.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import os

@@ -1,7 +1,5 @@
 """Forked processes, processes without a writable home directory, and closing a client."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json
@@ -12,10 +10,11 @@ import tempfile
 import threading
 import time
 import traceback
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from logging.handlers import BufferingHandler
 from pathlib import Path
-from typing import TYPE_CHECKING, Callable
+from typing import TYPE_CHECKING
 
 import pytest
 import quorate

@@ -1,7 +1,5 @@
 """``ImmudbWrapper`` reads current values, but its verdicts must be those of the whole history."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING
 

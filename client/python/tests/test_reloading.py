@@ -1,7 +1,5 @@
 """A running client follows the files that it was given."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING
 

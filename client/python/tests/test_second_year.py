@@ -1,7 +1,5 @@
 """Receipts outlive the nodes that signed them, and a credential does not expire unannounced."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 import subprocess

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import hashlib
 import os
 import subprocess
@@ -33,7 +31,8 @@ def test_the_table_that_all_interfaces_share(
         "QUORATE_CERT": str(cluster.folder / "operator/operator.crt"),
         "QUORATE_CERT_KEY": str(cluster.folder / "operator/operator.key"),
     }
-    table = subprocess.run([CASES], env=os.environ | operator, stdout=subprocess.PIPE, text=True, check=True).stdout
+    variables = {name: value for name, value in os.environ.items() if name != "QUORATE_API_KEY"} | operator
+    table = subprocess.run([CASES], env=variables, stdout=subprocess.PIPE, text=True, check=True).stdout
     cases = [line.split("\t") for line in table.splitlines() if "oci://" not in line]
     assert len(cases) > 40
     assert [[authenticate(ledger, name).findings[0].status, name] for _, name in cases] == cases

@@ -114,7 +114,6 @@ impl History {
     }
 
     /// Returns the writes as a stream. It ends after the first error.
-    #[must_use]
     pub fn stream(self) -> BoxStream<'static, Result<HistoryEntry, Error>> {
         let pages = try_unfold((self, VecDeque::new()), |(mut history, mut ready)| async move {
             loop {

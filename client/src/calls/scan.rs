@@ -161,7 +161,6 @@ impl Scan {
     }
 
     /// Returns the keys as a stream. It ends after the first error.
-    #[must_use]
     pub fn stream(self) -> BoxStream<'static, Result<Entry, Error>> {
         let pages = try_unfold((self, VecDeque::new()), |(mut scan, mut ready)| async move {
             loop {

@@ -158,7 +158,6 @@ impl Subscription {
     /// Returns the transactions, each proven before it is delivered. The stream ends only after an error:
     /// [`Error::Unavailable`] if no replica had anything new for too long, or [`Error::Untrusted`] if an answer failed
     /// verification. It also ends if the ledger is [dropped](Error::is_dropped), after what can be read from its archive.
-    #[must_use]
     pub fn stream(self) -> BoxStream<'static, Result<Delivery, Error>> {
         let start = (FeedReader::new(self), VecDeque::new());
         let deliveries = try_unfold(start, |(mut reader, mut ready)| async move {
@@ -173,14 +172,12 @@ impl Subscription {
 
     /// Returns the leaves themselves, for callers that recompute everything: all leaves, whatever the prefix, and
     /// without values.
-    #[must_use]
     pub fn segments(self) -> BoxStream<'static, Result<Segment, Error>> {
         self.leaves().map_ok(|(segment, _)| segment).boxed()
     }
 
     /// The same with the meta of each leaf, as the replica sent it: the reader has to compare it with the digest in the
     /// leaf. Replicas of a release without signing keys send none.
-    #[must_use]
     pub fn segments_with_meta(self) -> BoxStream<'static, Result<SegmentWithMeta, Error>> {
         Self { meta: true, ..self }.leaves()
     }

@@ -80,7 +80,7 @@ impl SecondReads {
     /// Whether a second read may be sent.
     pub(super) fn spend(&self) -> bool {
         let spend = |left: u32| left.checked_sub(SPENT);
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, spend).is_ok()
+        self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, spend).is_ok()
     }
 }
 

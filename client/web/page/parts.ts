@@ -219,7 +219,7 @@ export function listing<P extends { items: unknown[]; last: boolean }>(
     place.setAttribute('aria-busy', 'true')
     let last = false
     try {
-      for (const wanted = shown + PAGE_SIZE; shown < wanted && !last && !signal.aborted; ) {
+      for (const wanted = shown + PAGE_SIZE; shown < wanted && !last && !signal.aborted;) {
         const page = (await pages.next()).value as P
         for (const item of page.items) rows.add(how.cells(item))
         shown += page.items.length

@@ -84,7 +84,7 @@ export class Lookup {
   /** Completes reads from a queue that other callers share. */
   private async drain(queue: number[]): Promise<void> {
     try {
-      for (let index = queue.pop(); index !== undefined; ) {
+      for (let index = queue.pop(); index !== undefined;) {
         const read = await this.session.read<{ last: boolean }>(this.ledger, { ask: 'lookupRead', index }, this.verifier)
         this.checkpoint = read.checkpoint
         if (read.last) index = queue.pop()

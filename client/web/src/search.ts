@@ -59,7 +59,7 @@ export class Search {
     const { since, until } = this.query
     const start = since ? await this.firstFrom(since, size) : 0
     let end = until ? await this.firstFrom(until, size) : size
-    for (let window = WINDOW.first; end > start; ) {
+    for (let window = WINDOW.first; end > start;) {
       const from = Math.max(start, end - window)
       const { indexes, records } = await this.candidates(from, end)
       const found: Found[] = []
@@ -96,7 +96,7 @@ export class Search {
 
   private async candidates(from: number, end: number) {
     const found = { indexes: [] as number[], records: 0 }
-    for (let next = from; next < end; ) {
+    for (let next = from; next < end;) {
       for (const leaf of await this.leaves(next, end - next, true)) {
         if (matches(leaf, this.query).length > 0) found.indexes.push(leaf.index)
         found.records += leaf.operations.length

@@ -161,7 +161,7 @@ export class Session {
   /** The pages of a scan or a history. */
   async *pages<T>(ledger: string, ask: string, key: Bytes, limit: number): AsyncGenerator<Page<T>, void> {
     const verifier = await Verifier.create()
-    for (let last = false; !last; ) {
+    for (let last = false; !last;) {
       const page = await this.read<Page<T>>(ledger, { ask, keys: [toBase64(key)], limit }, verifier)
       last = page.last
       yield page

@@ -34,12 +34,17 @@ pub(crate) struct Subject {
     pub(crate) uri: Option<String>,
 }
 
+/// P-256, because the keys of rcgen's default curve cannot sign transactions.
+fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+}
+
 /// Times are seconds since the Unix epoch.
 pub(crate) fn create(origin: &str, now: i64) -> Result<Pair> {
     let mut params = params(&format!("Quorate authority {origin}"), now, AUTHORITY_LIFETIME);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    let key = KeyPair::generate()?;
+    let key = new_key()?;
     Ok(Pair { certificate: params.self_signed(&key)?.pem(), key: key.serialize_pem() })
 }
 
@@ -47,7 +52,7 @@ pub(crate) fn create(origin: &str, now: i64) -> Result<Pair> {
 pub(crate) fn recovery() -> Result<Pair> {
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, "Quorate recovery key");
-    let key = KeyPair::generate()?;
+    let key = new_key()?;
     Ok(Pair { certificate: params.self_signed(&key)?.pem(), key: key.serialize_pem() })
 }
 
@@ -69,7 +74,7 @@ pub(crate) fn issue(
         params.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
     }
     let issuer = Issuer::from_ca_cert_pem(&authority.certificate, KeyPair::from_pem(&authority.key)?)?;
-    let key = key.and_then(|key| KeyPair::from_pem(key).ok()).map_or_else(KeyPair::generate, Ok)?;
+    let key = key.and_then(|key| KeyPair::from_pem(key).ok()).map_or_else(new_key, Ok)?;
     Ok(Pair { certificate: params.signed_by(&key, &issuer)?.pem(), key: key.serialize_pem() })
 }
 

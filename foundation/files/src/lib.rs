@@ -33,7 +33,8 @@ impl Readers {
 
 /// Creates a directory and its missing parents. One that exists keeps its mode.
 pub fn create_dir(path: &Path, readers: Readers) -> io::Result<()> {
-    let missing: Vec<_> = path.ancestors().take_while(|it| !it.as_os_str().is_empty() && !it.exists()).collect();
+    let missing: Vec<_> =
+        path.ancestors().take_while(|it| !it.as_os_str().is_empty() && !it.exists()).collect();
     DirBuilder::new().recursive(true).mode(readers.mode(0o777)).create(path)?;
     missing.into_iter().try_for_each(sync_parent)
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quorate_core::text::restore;
-use rustls::crypto::ring::default_provider;
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::{self, PemObject as _};
 use rustls::{ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
@@ -19,14 +19,23 @@ pub enum CertificateError {
     Empty,
 }
 
+/// The cryptography of all TLS connections.
+#[expect(
+    deprecated,
+    reason = "it lacks post-quantum key exchange, but the alternative adds a large C library to every client"
+)]
+pub fn provider() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
 /// Sets the provider for libraries that build their own TLS configuration. Only the first call has an effect.
 pub fn install_provider() {
-    default_provider().install_default().ok();
+    provider().install_default().ok();
 }
 
 /// Starts to build a TLS configuration.
 pub fn config() -> ConfigBuilder<ClientConfig, WantsVerifier> {
-    ClientConfig::builder_with_provider(Arc::new(default_provider()))
+    ClientConfig::builder_with_provider(Arc::new(provider()))
         .with_safe_default_protocol_versions()
         .expect("the provider supports the default protocol versions")
 }

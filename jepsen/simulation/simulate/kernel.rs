@@ -10,7 +10,7 @@ use std::{
 };
 
 use rand::{
-    Rng as _, SeedableRng as _,
+    RngExt as _, SeedableRng as _,
     distr::uniform::{SampleRange, SampleUniform},
 };
 use rand_chacha::ChaCha8Rng;

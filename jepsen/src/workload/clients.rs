@@ -10,7 +10,7 @@ use std::{
 
 use quorate_client::{Client, ClientBuilder, Ledger, ReadOptions};
 use quorate_tests::clock::now;
-use rand::{Rng as _, SeedableRng as _, seq::IndexedRandom as _};
+use rand::{RngExt as _, SeedableRng as _, seq::IndexedRandom as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::{sync::Notify, task::JoinHandle};
 
@@ -219,7 +219,7 @@ impl One {
     async fn transfer(&mut self) {
         let accounts: Vec<u64> = (0..ACCOUNTS).collect();
         let two: Vec<String> =
-            accounts.choose_multiple(&mut self.random, 2).map(|number| format!("account/{number}")).collect();
+            accounts.sample(&mut self.random, 2).map(|number| format!("account/{number}")).collect();
         let found = self.get(two).await;
         let (name, part) = (self.name(), self.random.random_range(1..=MONEY));
         if let [from, to] = found.as_slice()

@@ -135,7 +135,7 @@ impl AppendStream {
         let (mut notices, mut input) = (self.outbound.notices.clone(), input.fuse());
         let log = self.outbound.log.clone();
         // A heartbeat names an entry that the follower has compared already.
-        let guard = Some(self.outbound.guard.clone()).filter(|_| self.traffic == Traffic::Entries);
+        let guard = (self.traffic == Traffic::Entries).then(|| self.outbound.guard.clone());
         let sending = Sending(tokio::spawn(async move {
             while let Some(request) = notices.next(&mut input).await {
                 let prev = request.prev_log_id.as_ref().map(from_raft_id);

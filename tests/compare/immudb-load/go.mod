@@ -1,6 +1,6 @@
 module quorate.example/compare/immudb-load
 
-go 1.26.0
+go 1.27.0
 
 require github.com/codenotary/immudb v1.11.1
 

@@ -4,7 +4,6 @@
 //! No input may make a target panic, hang or take much memory. Each also checks what must hold of an input that it accepts.
 
 #![no_main]
-#![expect(clippy::unwrap_used, reason = "a panic is a finding")]
 
 mod admin;
 mod archived;

@@ -123,7 +123,6 @@ impl Taken {
     }
 
     /// The pieces that a receiver asks for, in envelopes like this one.
-    #[must_use]
     pub fn pieces(
         &self,
         envelope: Option<&pb::Envelope>,

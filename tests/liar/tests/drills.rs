@@ -1,6 +1,5 @@
 //! Pages of the runbook for which somebody has to lie: the thing is made to happen, the commands of the page are run, what it
 //! says one sees is seen, and what it says to do helps.
-#![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::{
     fs,

@@ -1,5 +1,4 @@
 //! Nothing of the liar is in what is shipped.
-#![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::{fs, process::Command};
 

@@ -6,7 +6,6 @@
 //!
 //! Roles and hardening apply only to writes. The cluster has no client keys, logins, witnesses, quotas or Admin service. Such calls
 //! fail as unimplemented. Pages are limited by their number of keys, and not by their size.
-#![expect(clippy::unwrap_used, reason = "only tests use this crate")]
 
 mod access;
 mod clock;

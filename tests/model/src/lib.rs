@@ -5,7 +5,6 @@
 //!
 //! The tests of core, client, archive and audit share this package. Those of the transition function (`ledger`) do
 //! not: they have an oracle of their own, which must not share code with anything.
-#![expect(clippy::unwrap_used, reason = "only tests use it")]
 
 mod answers;
 mod keys;

@@ -1,5 +1,4 @@
 //! An S3-compatible store that another project wrote, on a port of its own.
-#![expect(clippy::unwrap_used, reason = "only tests use this crate")]
 
 mod relay;
 
@@ -68,7 +67,7 @@ impl Faults {
             .await
             .map_err(|error| io::Error::other(format!("{error:?}")))?;
         let is_lost = |left: u32| left.checked_sub(1).filter(|_| is_write);
-        match self.resets.fetch_update(Ordering::Relaxed, Ordering::Relaxed, is_lost) {
+        match self.resets.try_update(Ordering::Relaxed, Ordering::Relaxed, is_lost) {
             Ok(_) => Err(io::ErrorKind::ConnectionReset.into()),
             Err(_) => Ok(answer),
         }

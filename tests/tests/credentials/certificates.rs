@@ -17,7 +17,7 @@ fn ca(name: &str, parent: Option<&Ca>) -> Ca {
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     match parent {
         Some(parent) => CertifiedIssuer::signed_by(params, key, parent),
         None => CertifiedIssuer::self_signed(params, key),
@@ -30,7 +30,7 @@ fn issue(cluster: &Cluster, ca: &Ca, uri: &str, until_s: u64) {
     let mut params = CertificateParams::default();
     params.subject_alt_names.push(SanType::URI(uri.try_into().unwrap()));
     params.not_after = date_time_ymd(1970, 1, 1) + Duration::from_secs(until_s);
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     fs::write(cluster.path().join("app.crt"), params.signed_by(&key, ca).unwrap().pem() + &ca.pem()).unwrap();
     fs::write(cluster.path().join("app.key"), key.serialize_pem()).unwrap();
 }

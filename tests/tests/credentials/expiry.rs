@@ -47,7 +47,8 @@ fn ending_in(days: u64, name: &str) -> CertificateParams {
 fn ca_ending_in(days: u64) -> CertifiedIssuer<'static, KeyPair> {
     let mut params = ending_in(days, "root");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
+    CertifiedIssuer::self_signed(params, KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())
+        .unwrap()
 }
 
 /// Restarts the node with a clock that is ahead. Returns a function that gives a client the same clock.
@@ -111,7 +112,7 @@ fn a_replaced_or_expired_key_counts_only_while_it_is_in_use() {
 fn a_gateway_announces_its_tls_certificate() {
     let cluster = node();
     let path = |name: &str| cluster.path().join(name);
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     fs::write(path("tls.crt"), ending_in(10, "gateway").self_signed(&key).unwrap().pem()).unwrap();
     fs::write(path("tls.key"), key.serialize_pem()).unwrap();
     fs::set_permissions(path("tls.key"), fs::Permissions::from_mode(0o600)).unwrap();
@@ -150,7 +151,7 @@ fn a_company_ca_and_its_certificates_are_announced_until_they_are_replaced() {
     let issue = |days| {
         let mut params = ending_in(days, "app");
         params.subject_alt_names.push(SanType::URI("spiffe://corp/app".try_into().unwrap()));
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         write("app.crt", params.signed_by(&key, &root).unwrap().pem());
         write("app.key", key.serialize_pem());
     };

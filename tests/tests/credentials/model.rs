@@ -9,7 +9,7 @@ use futures::future::join_all;
 use quorate_client::{AccessChange, ApiKey, Client, Error, ReadOptions, Transaction};
 use quorate_core::login::audience_for;
 use quorate_tests::{cluster::Cluster, shell::Ran};
-use rand::{Rng as _, SeedableRng as _, seq::IndexedRandom as _};
+use rand::{RngExt as _, SeedableRng as _, seq::IndexedRandom as _};
 use rand_chacha::ChaCha8Rng;
 
 use super::support::{ISSUER_URL, TokenSigner, node, ok, operator, restore, run};
@@ -354,7 +354,7 @@ fn difference(what: &str, expected: bool, found: bool) -> Option<String> {
 async fn first_differences(seed: u64, rounds: usize, forgets_rules: bool) -> Vec<String> {
     let mut world = World::new(seed, forgets_rules);
     for _ in 0..rounds {
-        let steps: Vec<Step> = ROUND.choose_multiple(&mut world.random, ROUND.len()).copied().collect();
+        let steps: Vec<Step> = ROUND.sample(&mut world.random, ROUND.len()).copied().collect();
         for step in steps {
             world.step(step).await;
             let differences = world.differences().await;

@@ -58,7 +58,10 @@ fn anyone_reads_a_public_ledger_and_nobody_learns_the_name_of_a_private_one() {
         "{metrics}"
     );
     let private = |series: &str| metrics.matches(&format!("{series}{{ledger=\"_private-")).count();
-    assert_eq!([private("_size"), private("_leaves"), private("quorate_certification_lag_seconds")], [0, 0, 2]);
+    assert_eq!(
+        [private("_size"), private("_leaves"), private("quorate_certification_lag_seconds")],
+        [0, 0, 2]
+    );
     ok(&operator, "access revoke anonymous --role reader --ledger packages");
     let metrics = String::from_utf8(http::get(cluster.nodes[&1].http, "/metrics").unwrap().body).unwrap();
     assert!(!metrics.contains("packages"), "{metrics}");

@@ -9,7 +9,7 @@ use quorate_client::{Error, LogIndex, ReadOptions, Revision, Transaction};
 use quorate_core::name::LedgerName;
 use quorate_s3_server::{ACCESS_KEY, BUCKET, SECRET_KEY, Store};
 use quorate_tests::{cluster::Cluster, shell::Shell};
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 
 use super::support::{OLD, commit, done, drop_line, ends, operator};
 

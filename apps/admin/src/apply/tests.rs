@@ -26,7 +26,7 @@ fn parse(text: &str) -> Declaration {
 fn ca() -> String {
     let mut parameters = CertificateParams::default();
     parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    parameters.self_signed(&KeyPair::generate().unwrap()).unwrap().pem()
+    parameters.self_signed(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap()).unwrap().pem()
 }
 
 fn lines(changes: &[Change]) -> Vec<String> {
@@ -76,7 +76,7 @@ fn an_error_names_its_line_and_the_nearest_word() {
 
 #[test]
 fn an_error_does_not_repeat_a_secret() {
-    let private_key = KeyPair::generate().unwrap().serialize_pem();
+    let private_key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap().serialize_pem();
     let secret = private_key.lines().nth(1).unwrap();
     for text in [
         format!("[[signers]]\nname = \"a\"\nkey = \"\"\"{private_key}\"\"\""),
@@ -95,7 +95,7 @@ fn an_error_does_not_repeat_a_secret() {
 fn a_printed_declaration_reads_back_without_its_files() {
     let directory = tempfile::tempdir().unwrap();
     let keys = r#"{"keys": [{"kty": "OKP", "crv": "Ed25519", "kid": "a\"\\", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}"#;
-    let key = KeyPair::generate().unwrap().public_key_pem();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap().public_key_pem();
     for (name, text) in
         [("ca", ca() + &ca()), ("root", ROOT.to_owned()), ("keys", keys.to_owned()), ("-", key)]
     {

@@ -101,7 +101,9 @@ pub(super) async fn open_without_erased(
     let export = Export::open(directory)?.decrypt_with(identities);
     let ledger = LedgerName::new(ledger)?;
     let erasures = erasures_of(client, &ledger).await?;
-    if let Removal::NotWritable(error) = remove_erased(client, &export, &ledger, &erasures, recipients).await? {
+    if let Removal::NotWritable(error) =
+        remove_erased(client, &export, &ledger, &erasures, recipients).await?
+    {
         return Err(error.into());
     }
     // In an object store, a copy of the lock file would look like another writer's lock.

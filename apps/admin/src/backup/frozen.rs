@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_archive::{
-    Archive, ArchiveError, Export, Folder, FrozenLedger, Identities, NewDirectory, Recipients, STATEMENT, Storage,
-    Upload, Writer, first_in, work_for,
+    Archive, ArchiveError, Export, Folder, FrozenLedger, Identities, NewDirectory, Recipients, STATEMENT,
+    Storage, Upload, Writer, first_in, work_for,
 };
 use quorate_client::files::FileError;
 use quorate_client::{ArchiveIndexWriter, CheckpointOptions, Client, LedgerInfo};

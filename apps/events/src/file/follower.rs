@@ -343,7 +343,7 @@ impl Follower {
             if current.is_truncated {
                 self.position = None;
             }
-            self.left = Some(current.file).filter(|_| !current.is_truncated);
+            self.left = (!current.is_truncated).then_some(current.file);
         }
         self.finish(finished);
         Ok(())

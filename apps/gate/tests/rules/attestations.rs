@@ -34,7 +34,7 @@ async fn a_required_attestation_must_have_the_right_subject_type_and_signer() {
         .store_signed(&signer.key, &statement("app", SUMMARY, &json!({"verificationResult": "PASSED"})))
         .await;
     fixture.store_as("release", &wanted).await;
-    fixture.store_signed(&KeyPair::generate().unwrap(), &wanted).await;
+    fixture.store_signed(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(), &wanted).await;
     assert_eq!(broken_rules(&gate, "app").await, [Rule::Attestations]);
 
     fixture.store_signed(&signer.key, &wanted).await;

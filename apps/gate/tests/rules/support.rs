@@ -151,7 +151,7 @@ impl Fixture {
         let directory = self.directory.path().join("log");
         let setup = Setup { url: "https://log.example".to_owned(), directory, ..Setup::default() };
         let log = setup.run(&self.client, ledger).await.unwrap();
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let rule = quorate_sigstore::Rule::key(&PublicKey::from_der(&key.subject_public_key_info()).unwrap());
         log.change_signers(|signers| signers.allow("release", &rule)).await.unwrap();
         let log_key = SecretKey::from_pem(&fs::read(setup.directory.join(Setup::KEY)).unwrap()).unwrap();

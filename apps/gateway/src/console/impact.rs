@@ -108,7 +108,8 @@ async fn search(
     ledger.get(RETRACTIONS.prefix(), ReadOptions::new()).await?;
     let latest = ledger.checkpoint(CheckpointOptions::latest()).await?;
     let directory = quorate_context::default_artifacts_dir().map_err(Refusal::internal)?;
-    let mut mirror = Mirror::open_for_artifacts(&Target::in_directory(&directory, &latest.checkpoint().origin)).await?;
+    let mut mirror =
+        Mirror::open_for_artifacts(&Target::in_directory(&directory, &latest.checkpoint().origin)).await?;
     mirror.check_for_loss(client, name).await?;
     let mut snapshot = mirror.snapshot(&ledger, progress).await?;
     let impact = snapshot.impact(subjects).await?;

@@ -42,7 +42,8 @@ async fn attestations_are_verified_stored_once_and_returned_unchanged() {
     let setup =
         Setup { url: "http://127.0.0.1".to_owned(), directory: directory.path().into(), ..Setup::default() };
     let log = setup.run(&cluster.client(), Log::DEFAULT_LEDGER).await.unwrap();
-    let [release, stranger] = [(); 2].map(|()| KeyPair::generate().unwrap());
+    let [release, stranger] =
+        [(); 2].map(|()| KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap());
     let rule = Rule::key(&PublicKey::from_der(&release.subject_public_key_info()).unwrap());
     log.change_signers(|signers| signers.allow("release", &rule)).await.unwrap();
     let gateway = Server::api(&cluster).await;

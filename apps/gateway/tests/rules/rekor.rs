@@ -24,7 +24,7 @@ async fn start() -> (Server, KeyPair) {
 async fn create_log(cluster: &MemoryCluster, directory: &Path) -> KeyPair {
     let setup = Setup { url: "http://127.0.0.1".to_owned(), directory: directory.into(), ..Setup::default() };
     let log = setup.run(&cluster.client(), "default").await.unwrap();
-    let signer = KeyPair::generate().unwrap();
+    let signer = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let rule = Rule::key(&PublicKey::from_der(&signer.subject_public_key_info()).unwrap());
     log.change_signers(|signers| signers.allow("release", &rule)).await.unwrap();
     signer
@@ -113,7 +113,7 @@ async fn an_entry_is_logged_once_and_served_in_tiles() {
 #[tokio::test]
 async fn bad_submissions_leave_no_entry() {
     let (gateway, key) = start().await;
-    let [stranger, third] = [(); 2].map(|()| KeyPair::generate().unwrap());
+    let [stranger, third] = [(); 2].map(|()| KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap());
     let verifiers = [&key, &stranger];
     let changed = |parent: &str, field: &str, value: Value| {
         let mut request = hashed(&key);

@@ -38,7 +38,9 @@ impl Sqlite {
         if let Some(directory) = path.parent() {
             create_directory(directory)?;
         }
-        let open = |path: &Path| quorate_files::options(Readers::Owner).open(path).map_err(FileError::io("open", path));
+        let open = |path: &Path| {
+            quorate_files::options(Readers::Owner).open(path).map_err(FileError::io("open", path))
+        };
         drop(open(path)?);
         let lock_path = path.with_added_extension("lock");
         // An absolute path is never taken for a URI or for `:memory:`.

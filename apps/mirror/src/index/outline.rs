@@ -141,7 +141,7 @@ pub(super) fn changed(table: &str) -> Error {
 }
 
 pub(super) fn read_entries(entries: &[u8]) -> impl Iterator<Item = (Hash, Option<usize>)> {
-    entries.chunks_exact(ENTRY_BYTES).filter_map(|entry| {
+    entries.as_chunks::<ENTRY_BYTES>().0.iter().filter_map(|entry| {
         let parent = u32::from_be_bytes(*entry.last_chunk()?) as usize;
         Some((Hash::new(*entry.first_chunk()?), parent.checked_sub(1)))
     })

@@ -180,7 +180,10 @@ async fn an_erasure_removes_only_the_components_that_no_other_sbom_lists() {
     assert_eq!((names(&impact).as_str(), impact.unreadable[0].name.as_deref()), ("two", Some("one")));
     sample.snapshot("copy.db").await;
     for file in ["artifacts.db", "copy.db"] {
-        assert!(!String::from_utf8_lossy(&fs::read(sample.path(file)).unwrap()).contains("secret-name"), "{file}");
+        assert!(
+            !String::from_utf8_lossy(&fs::read(sample.path(file)).unwrap()).contains("secret-name"),
+            "{file}"
+        );
     }
     sample.open("copy.db").await.verify(&sample.ledger).await.unwrap();
 }

@@ -9,7 +9,9 @@ use crate::sample::Sample;
 async fn only_a_copy_for_sql_stores_the_keys_and_values_of_users() {
     let sample = Sample::new().await;
     let like_a_record = "ab".repeat(32);
-    sample.commit(Transaction::new().put("private-key", "private-value").put(like_a_record, "private-too")).await;
+    sample
+        .commit(Transaction::new().put("private-key", "private-value").put(like_a_record, "private-too"))
+        .await;
     drop((sample.artifacts().await, sample.snapshot("copy.db").await));
     for (file, is_stored) in [("artifacts.db", false), ("copy.db", true)] {
         let bytes = std::fs::read(sample.path(file)).unwrap();

@@ -204,7 +204,7 @@ impl Notary {
                 for review in &sbom.reviews {
                     let Artifact { sha256, name: own_name, aliases, .. } = &review.artifact;
                     if listed.insert((sha256, own_name, aliases)) {
-                        let component_of = Some(name.as_str()).filter(|_| !review.artifact.is_sbom_subject());
+                        let component_of = (!review.artifact.is_sbom_subject()).then_some(name.as_str());
                         candidates.push(Candidate { review, profile: None, component_of });
                     }
                 }

@@ -39,7 +39,8 @@ pub(super) fn save_receipts(directory: &Path, receipt: &Receipt, keys: &[String]
         };
         let file = receipt_file(directory, key);
         let single = with_one_operation(receipt, &path, revealed);
-        let write = || Draft::new(&file, Readers::Everyone)?.with(single.to_string().as_bytes())?.replace_unsynced();
+        let write =
+            || Draft::new(&file, Readers::Everyone)?.with(single.to_string().as_bytes())?.replace_unsynced();
         write().map_err(FileError::io("write receipt", &file))?;
         saved += 1;
     }

@@ -88,12 +88,16 @@ fn params(name: &str, from: u64, until: u64) -> CertificateParams {
 pub(crate) fn issuer(name: &str, until: u64) -> Issuer {
     let mut params = params(name, AT - YEAR, until);
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
+    CertifiedIssuer::self_signed(params, KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())
+        .unwrap()
 }
 
 impl Holder {
     pub(crate) fn stamper(issuer: &Issuer, usage: ExtendedKeyUsagePurpose, until: u64) -> Self {
-        let (key, mut params) = (KeyPair::generate().unwrap(), params("stamper", AT - YEAR, until));
+        let (key, mut params) = (
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+            params("stamper", AT - YEAR, until),
+        );
         params.extended_key_usages = vec![usage];
         Self { certificate: params.signed_by(&key, issuer).unwrap(), key }
     }
@@ -212,7 +216,8 @@ impl Signature {
 impl Instance {
     /// All instances use the same names, so that only keys tell them apart.
     pub(crate) fn generate() -> Self {
-        let (tsa, key) = (issuer("tsa", AT + YEAR), || KeyPair::generate().unwrap());
+        let (tsa, key) =
+            (issuer("tsa", AT + YEAR), || KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap());
         let stamper = Holder::stamper(&tsa, ExtendedKeyUsagePurpose::TimeStamping, AT + YEAR);
         Self { fulcio: issuer("fulcio", AT + YEAR), ct: key(), rekor: key(), tsa, stamper }
     }
@@ -238,7 +243,7 @@ impl Instance {
     }
 
     pub(crate) fn signer(&self) -> Holder {
-        self.certify(KeyPair::generate().unwrap(), Some(&self.ct), |_| {})
+        self.certify(KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(), Some(&self.ct), |_| {})
     }
 
     /// A certificate for `dev@example.org`. Its SCT names this instance's log, and is signed by `ct`.

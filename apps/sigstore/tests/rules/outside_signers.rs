@@ -174,7 +174,7 @@ async fn a_root_is_stored_once_and_updated_for_all_its_rules() {
     assert_eq!(json!(signers)["roots"].as_object().unwrap().len(), 1);
     consumer.store(&consumer.vendor.sign("old", PROVENANCE, days_ago(30))).await;
     let old_root = consumer.vendor.root();
-    consumer.vendor.log_key = KeyPair::generate().unwrap();
+    consumer.vendor.log_key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     consumer.store(&consumer.vendor.sign("new", PROVENANCE, days_ago(1))).await;
     assert!(consumer.standing("new").await.starts_with("not registered"));
 

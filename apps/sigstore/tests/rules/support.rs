@@ -25,7 +25,7 @@ pub(crate) struct Key(KeyPair);
 
 impl Key {
     pub(crate) fn generate() -> Self {
-        Self(KeyPair::generate().unwrap())
+        Self(KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())
     }
 
     pub(crate) fn public(&self) -> PublicKey {
@@ -73,7 +73,13 @@ impl Authority {
     pub(crate) fn generate() -> Self {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        Self(CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap())
+        Self(
+            CertifiedIssuer::self_signed(
+                params,
+                KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+            )
+            .unwrap(),
+        )
     }
 
     pub(crate) fn rule(&self, pattern: &str) -> Rule {

@@ -183,7 +183,7 @@ fn the_certificate_must_be_valid_at_every_proven_time() {
 #[test]
 fn the_certificate_needs_an_authority_of_the_root_its_usage_and_an_sct() {
     let (instance, stranger) = (Instance::generate(), Instance::generate());
-    let (root, key) = (instance.root(), || KeyPair::generate().unwrap());
+    let (root, key) = (instance.root(), || KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap());
 
     let foreign = instance.logged(&stranger.signer().attest());
     let chain = json!({"certificates": [foreign["verificationMaterial"]["certificate"], {"rawBytes": base64(stranger.fulcio.der())}]});

@@ -51,7 +51,7 @@ impl Signature {
         let kind = "https://in-toto.io/Statement/v1";
         let payload = json!({"_type": kind, "predicateType": predicate_type, "subject": subject}).to_string();
         let message = format!("DSSEv1 {} {PAYLOAD_TYPE} {} {payload}", PAYLOAD_TYPE.len(), payload.len());
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let signature = STANDARD.encode(key.sign(message.as_bytes()).unwrap());
         Self { key, payload, signature, certificate: None }
     }
@@ -70,8 +70,12 @@ impl Vendor {
     pub(crate) fn new() -> Self {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
-        Self { authority, log_key: KeyPair::generate().unwrap() }
+        let authority = CertifiedIssuer::self_signed(
+            params,
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+        )
+        .unwrap();
+        Self { authority, log_key: KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap() }
     }
 
     pub(crate) fn authority_pem(&self) -> String {

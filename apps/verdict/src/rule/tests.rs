@@ -171,7 +171,7 @@ fn run(steps: &[(usize, usize, Action)], fault: Option<Fault>) -> Result<(), Tes
         match action {
             Action::Record(status) => {
                 ledger.write(artifact, status, false);
-                model.linked.extend(Some(number % world.len()).filter(|_| is_complete));
+                model.linked.extend(is_complete.then_some(number % world.len()));
                 model.erased.remove(&key);
                 model.untrusted.remove(&key);
                 if status == Status::Trusted { &mut model.trusted } else { &mut model.untrusted }.insert(key);

@@ -173,18 +173,18 @@ impl Graph {
         reader.config_mut().expand_empty_elements = true;
         // The names of the open elements, the open components, and the ids of the open dependencies.
         let (mut open, mut components, mut dependents) =
-            (Vec::<Vec<u8>>::new(), Vec::new(), Vec::<String>::new());
+            (Vec::<String>::new(), Vec::new(), Vec::<String>::new());
         loop {
             match reader.read_event() {
                 Ok(Event::Start(element)) => {
-                    let name = element.local_name().as_ref().to_vec();
-                    if name == b"component" {
+                    let name = element.local_name().as_ref().to_owned();
+                    if name == "component" {
                         let (id, position) = (attribute(&element, "bom-ref"), self.components.len());
-                        self.subjects.extend(open.last().filter(|it| *it == b"metadata").map(|_| id.clone()));
+                        self.subjects.extend(open.last().filter(|it| *it == "metadata").map(|_| id.clone()));
                         self.nested.extend(components.last().map(|parent| (*parent, position)));
                         self.components.push(Component { id, ..Component::default() });
                         components.push(position);
-                    } else if name == b"dependency" {
+                    } else if name == "dependency" {
                         let id = attribute(&element, "ref");
                         self.edges
                             .extend(dependents.last().map(|parent| (parent.clone(), id.clone(), false)));
@@ -193,16 +193,16 @@ impl Graph {
                     open.push(name);
                 }
                 Ok(Event::End(_)) => match open.pop().as_deref() {
-                    Some(b"component") => drop(components.pop()),
-                    Some(b"dependency") => drop(dependents.pop()),
+                    Some("component") => drop(components.pop()),
+                    Some("dependency") => drop(dependents.pop()),
                     _ => {}
                 },
                 Ok(Event::Text(text)) => {
                     if let ([.., holder, field], Some(position)) = (&open[..], components.last())
-                        && holder == b"component"
+                        && holder == "component"
                         && let Some(field) = xml_field(&mut self.components[*position], field)
                     {
-                        field.push_str(&text.decode().unwrap_or_default());
+                        field.push_str(&text);
                     }
                 }
                 Ok(Event::Eof) | Err(_) => return,
@@ -287,12 +287,12 @@ fn name_of(component: &Component) -> String {
         .map_or_else(|| component.full_name(), |it| it.to_string())
 }
 
-fn xml_field<'a>(component: &'a mut Component, element: &[u8]) -> Option<&'a mut String> {
+fn xml_field<'a>(component: &'a mut Component, element: &str) -> Option<&'a mut String> {
     match element {
-        b"group" => Some(&mut component.group),
-        b"name" => Some(&mut component.name),
-        b"version" => Some(&mut component.version),
-        b"purl" => Some(&mut component.purl),
+        "group" => Some(&mut component.group),
+        "name" => Some(&mut component.name),
+        "version" => Some(&mut component.version),
+        "purl" => Some(&mut component.purl),
         _ => None,
     }
 }
@@ -300,7 +300,7 @@ fn xml_field<'a>(component: &'a mut Component, element: &[u8]) -> Option<&'a mut
 /// An id is only compared with others, so it stays escaped.
 fn attribute(element: &BytesStart<'_>, name: &str) -> String {
     let value = element.try_get_attribute(name).ok().flatten();
-    value.map(|it| String::from_utf8_lossy(&it.value).into_owned()).unwrap_or_default()
+    value.map(|it| it.value.into_owned()).unwrap_or_default()
 }
 
 fn items(list: &Value) -> impl Iterator<Item = &Value> {

@@ -73,11 +73,9 @@ fn parse(reader: &mut Reader<&[u8]>) -> Result<Bom, Box<dyn Error>> {
                     _ => {}
                 }
             }
-            Event::Text(text) if is_in_field => field.push_str(&text.decode()?),
-            Event::CData(text) if is_in_field => field.push_str(&text.decode()?),
-            Event::GeneralRef(name) if is_in_field => {
-                field.push_str(&unescape(&format!("&{};", name.decode()?))?)
-            }
+            Event::Text(text) if is_in_field => field.push_str(&text),
+            Event::CData(text) if is_in_field => field.push_str(&text),
+            Event::GeneralRef(name) if is_in_field => field.push_str(&unescape(&format!("&{};", &*name))?),
             Event::Eof if has_ended && open.is_empty() => return Ok(bom),
             Event::Eof => return Err("it ends before </bom>".into()),
             _ => {}
@@ -88,11 +86,11 @@ fn parse(reader: &mut Reader<&[u8]>) -> Result<Bom, Box<dyn Error>> {
 impl Bom {
     fn begin(&mut self, parent: Option<Open>, element: &BytesStart<'_>) -> Result<Open, Box<dyn Error>> {
         Ok(match (parent, element.local_name().as_ref()) {
-            (None, b"bom") => Open::Bom,
+            (None, "bom") => Open::Bom,
             (None, _) => return Err("it is XML that does not begin with <bom>".into()),
-            (Some(Open::Bom), b"metadata") => Open::Metadata,
-            (Some(Open::Bom | Open::Component(_)), b"components") => Open::Components,
-            (Some(Open::Metadata | Open::Components), b"component") => {
+            (Some(Open::Bom), "metadata") => Open::Metadata,
+            (Some(Open::Bom | Open::Component(_)), "components") => Open::Components,
+            (Some(Open::Metadata | Open::Components), "component") => {
                 let place = self.components.len();
                 self.subjects.extend(matches!(parent, Some(Open::Metadata)).then_some(place));
                 self.components.push(Component {
@@ -103,27 +101,27 @@ impl Bom {
                 Open::Component(place)
             }
             (Some(Open::Component(place)), name) => in_component(place, name),
-            (Some(Open::Hashes(place)), b"hash") => {
+            (Some(Open::Hashes(place)), "hash") => {
                 let algorithm = element.try_get_attribute("alg")?.ok_or("a hash names no algorithm")?;
-                let algorithm = String::from_utf8_lossy(&algorithm.value).into_owned();
+                let algorithm = algorithm.value.into_owned();
                 self.components[place].hashes.push((algorithm, String::new()));
                 Open::Field(place, |it, _, text| set_last_hash(&mut it.hashes, text))
             }
-            (Some(Open::References(place)), b"reference") => {
+            (Some(Open::References(place)), "reference") => {
                 self.reference.kind = attribute(element, "type").unwrap_or_default();
                 Open::Reference(place)
             }
-            (Some(Open::Reference(place)), b"url") => Open::Field(place, |_, it, text| it.url = text),
-            (Some(Open::Reference(place)), b"hashes") => Open::ReferenceHashes(place),
-            (Some(Open::ReferenceHashes(place)), b"hash") => {
+            (Some(Open::Reference(place)), "url") => Open::Field(place, |_, it, text| it.url = text),
+            (Some(Open::Reference(place)), "hashes") => Open::ReferenceHashes(place),
+            (Some(Open::ReferenceHashes(place)), "hash") => {
                 self.reference.hashes.push((attribute(element, "alg").unwrap_or_default(), String::new()));
                 Open::Field(place, |_, it, text| set_last_hash(&mut it.hashes, text))
             }
-            (Some(Open::Evidence(place)), b"identity") => Open::Identity(place),
-            (Some(Open::Identity(place)), b"concludedValue") => {
+            (Some(Open::Evidence(place)), "identity") => Open::Identity(place),
+            (Some(Open::Identity(place)), "concludedValue") => {
                 Open::Field(place, |it, _, text| it.references.push(text))
             }
-            (Some(Open::Properties(place)), b"property") => {
+            (Some(Open::Properties(place)), "property") => {
                 let name = attribute(element, "name").unwrap_or_default();
                 if !self.components[place].is_image() && !name.starts_with(TRIVY_PROPERTY) {
                     return Ok(Open::Other);
@@ -138,20 +136,20 @@ impl Bom {
     }
 }
 
-fn in_component(place: usize, name: &[u8]) -> Open {
+fn in_component(place: usize, name: &str) -> Open {
     match name {
-        b"group" => Open::Field(place, |it, _, text| it.group += &text),
-        b"name" => Open::Field(place, |it, _, text| it.name += &text),
-        b"version" => Open::Field(place, |it, _, text| it.version += &text),
-        b"purl" => Open::Field(place, |it, _, text| {
+        "group" => Open::Field(place, |it, _, text| it.group += &text),
+        "name" => Open::Field(place, |it, _, text| it.name += &text),
+        "version" => Open::Field(place, |it, _, text| it.version += &text),
+        "purl" => Open::Field(place, |it, _, text| {
             it.purl += &text;
             it.references.push(text);
         }),
-        b"omniborId" | b"swhid" => Open::Field(place, |it, _, text| it.references.push(text)),
-        b"hashes" => Open::Hashes(place),
-        b"externalReferences" => Open::References(place),
-        b"evidence" => Open::Evidence(place),
-        b"properties" => Open::Properties(place),
+        "omniborId" | "swhid" => Open::Field(place, |it, _, text| it.references.push(text)),
+        "hashes" => Open::Hashes(place),
+        "externalReferences" => Open::References(place),
+        "evidence" => Open::Evidence(place),
+        "properties" => Open::Properties(place),
         _ => Open::Other,
     }
 }
@@ -165,5 +163,5 @@ fn set_last_hash(hashes: &mut [(String, String)], text: String) {
 /// Returns `None` if the attribute is absent or malformed.
 fn attribute(element: &BytesStart<'_>, name: &str) -> Option<String> {
     let value = element.try_get_attribute(name).ok()??.value;
-    Some(unescape(str::from_utf8(&value).ok()?).ok()?.into_owned())
+    Some(unescape(&value).ok()?.into_owned())
 }

@@ -11,7 +11,8 @@ const MAX_VERSIONS: usize = 20;
 
 /// The versions in the range that are notarized or listed in an SBOM.
 pub(super) async fn known_versions(session: &Session, range: &PackageRange) -> Result<Artifacts, CliError> {
-    let mut packages = LocalCopy::default().artifacts(session).await?.similar(&[range.package().name()]).await?;
+    let mut packages =
+        LocalCopy::default().artifacts(session).await?.similar(&[range.package().name()]).await?;
     packages.retain(|package| range.coverage(package).is_covered());
     if packages.is_empty() {
         let package = text::shell_word(&range.package().to_string());

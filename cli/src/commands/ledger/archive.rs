@@ -119,12 +119,13 @@ pub(super) fn archive(
 pub(super) fn verify(global: &Global, args: &VerifyArgs) -> Result<Exit, CliError> {
     let key = args.key.as_deref().map(|key| args.key_as.encoding.decode(key)).transpose()?;
     let export = Export::open_in(args.dir.open()?)?.decrypt_with(args.identities.read()?);
-    let (policy, origin) = args.embedded.choose(global, export.policy(), |policy| export.policy_over(policy))?;
+    let (policy, origin) =
+        args.embedded.choose(global, export.policy(), |policy| export.policy_over(policy))?;
     let membership = find_membership(global, args, &export, &policy)?;
     let policy = policy_of_signers(args, &export, &membership)?.unwrap_or(&policy);
     let receipt =
         args.receipt.as_deref().map(|path| verified_receipt(path, membership.signers())).transpose()?;
-    let export = accept_erasures(global, args, export, Some(policy).filter(|_| origin == "given"))?;
+    let export = accept_erasures(global, args, export, (origin == "given").then_some(policy))?;
     let found = export.look_up(policy, Lookup { key: key.as_deref(), receipt: receipt.as_ref() })?;
     check_index(global, &export, &found.ledger);
     let mut document = document(&args.dir, &found.ledger, origin);

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_client::files::{read_text, publish};
+use quorate_client::files::{publish, read_text};
 use quorate_client::{CheckpointOptions, MemoryTrust};
 use quorate_context::public::PublicLedger;
 use quorate_context::{ContextError, policy_files};

@@ -3,7 +3,7 @@
 import os
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Literal, Optional
+from typing import TYPE_CHECKING, Literal
 
 from quorate import _native
 from quorate._client import Ledger
@@ -17,15 +17,15 @@ if TYPE_CHECKING:
 class Concern:
     """An untrusted component of an artifact, or one of its SBOMs or attestations that cannot be read."""
 
-    component: Optional[str]
+    component: str | None
     """The name of the component; ``None`` for a document."""
-    sha256: Optional[str]
+    sha256: str | None
     """The key of the record that untrusts the component, or of the package that a version range covers."""
     status: str
     """``untrusted`` or ``invalid``."""
     description: str
     """An explanation. It quotes the ledger, so escape it before displaying it."""
-    advisory: Optional[str] = None
+    advisory: str | None = None
     """The id of the advisory, if one of its version ranges decided the status."""
 
 
@@ -46,7 +46,7 @@ class Finding:
     """The result for one artifact."""
 
     name: str
-    sha256: Optional[str]
+    sha256: str | None
     """``None`` for a directory entry that was not hashed."""
     status: str
     """A status of the command line, such as ``trusted``, ``untrusted`` or ``unknown``."""
@@ -54,7 +54,7 @@ class Finding:
     """An explanation; may be empty. It quotes the ledger, so escape it before displaying it."""
     concerns: tuple[Concern, ...] = ()
     """Its untrusted components and unreadable documents, for which it is refused."""
-    advisory: Optional[str] = None
+    advisory: str | None = None
     """The id of the advisory, if one of its version ranges decided the status."""
     refusals: tuple[Refusal, ...] = ()
     """Every reason to refuse it, with the next step. The most severe comes first."""
@@ -74,7 +74,7 @@ class Authentication:
 def authenticate(
     ledger: Ledger,
     *artifacts: PathLike,
-    author: Optional[str] = None,
+    author: str | None = None,
     components: bool = False,
     allow: Collection[Literal["unknown", "unsupported"]] = (),
 ) -> Authentication:
@@ -93,11 +93,11 @@ def authenticate(
 def authenticating(
     ledger: _native.Ledger,
     artifacts: Iterable[PathLike],
-    author: Optional[str],
+    author: str | None,
     allow: Collection[str],
     *,
     components: bool,
-) -> "_native.Call[AuthenticationAnswer]":
+) -> _native.Call[AuthenticationAnswer]:
     """Prepare the call of `authenticate`."""
     if not set(allow) <= {"unknown", "unsupported"}:
         raise ValueError(f"allow must be a list of 'unknown' and 'unsupported', not {allow!r}")
@@ -105,7 +105,7 @@ def authenticating(
     return _native.authenticate(ledger, artifact_names(artifacts), author, components, allowed)
 
 
-def authentication(answer: "AuthenticationAnswer") -> Authentication:
+def authentication(answer: AuthenticationAnswer) -> Authentication:
     """Convert the result of that call."""
     passed, rows = answer
     findings = (

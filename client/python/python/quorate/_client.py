@@ -3,11 +3,10 @@
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
 from pathlib import Path
-from typing import Optional, Union
+from typing import Self, Unpack
 
 from quorate import _native, _settings, _values, _warnings
 from quorate._transaction import Transaction
-from quorate._typing import Self, Unpack
 from quorate._values import (
     Appended,
     CommitOptions,
@@ -30,21 +29,21 @@ class Connection:
 
     def __init__(
         self,
-        context: Optional[str] = None,
+        context: str | None = None,
         *,
-        endpoints: Union[str, Iterable[str], None] = None,
-        policy: Union[_settings.PathLike, Iterable[_settings.PathLike], None] = None,
-        cacert: Optional[_settings.PathLike] = None,
-        api_key: Optional[str] = None,
-        cert: Optional[_settings.PathLike] = None,
-        cert_key: Optional[_settings.PathLike] = None,
-        trust_dir: Optional[_settings.PathLike] = None,
-        evidence_dir: Optional[_settings.PathLike] = None,
-        timeout: Optional[float] = None,
+        endpoints: str | Iterable[str] | None = None,
+        policy: _settings.PathLike | Iterable[_settings.PathLike] | None = None,
+        cacert: _settings.PathLike | None = None,
+        api_key: str | None = None,
+        cert: _settings.PathLike | None = None,
+        cert_key: _settings.PathLike | None = None,
+        trust_dir: _settings.PathLike | None = None,
+        evidence_dir: _settings.PathLike | None = None,
+        timeout: float | None = None,
         plaintext: bool = False,
         known_only: bool = False,
-        max_age: Optional[float] = None,
-        act_as: Optional[str] = None,
+        max_age: float | None = None,
+        act_as: str | None = None,
     ) -> None:
         settings = _settings.resolve(
             context=context,
@@ -115,12 +114,12 @@ class Client(Connection):
         if error is None:
             flush.wait()
 
-    def ledger(self, name: Optional[str] = None) -> "Ledger":
+    def ledger(self, name: str | None = None) -> Ledger:
         """Return a ledger, by default ``QUORATE_LEDGER``, the context's or ``default``. A call checks the name."""
         name = _native.default_ledger(self._saved_ledger) if name is None else name
         return Ledger(self._native.ledger(name), name)
 
-    def create_ledger(self, name: str) -> "Ledger":
+    def create_ledger(self, name: str) -> Ledger:
         """Create a ledger.
 
         >>> client.create_ledger("builds").get("x").state
@@ -192,8 +191,8 @@ class Ledger:
         key: Text,
         value: Text,
         *,
-        content_type: Optional[str] = None,
-        attributes: Optional[Mapping[str, str]] = None,
+        content_type: str | None = None,
+        attributes: Mapping[str, str] | None = None,
         expires_at: Expiry = None,
         **options: Unpack[CommitOptions],
     ) -> Committed:
@@ -216,7 +215,7 @@ class Ledger:
         self,
         *events: Text,
         stream: str = "default",
-        content_type: Optional[str] = None,
+        content_type: str | None = None,
         **options: Unpack[CommitOptions],
     ) -> Appended:
         """Append 1 to 4,096 events to a stream, in order and in one transaction. Their keys are ``events/STREAM/ID``.
@@ -233,8 +232,8 @@ class Ledger:
         self,
         prefix: Text = b"",
         *,
-        start: Optional[Text] = None,
-        end: Optional[Text] = None,
+        start: Text | None = None,
+        end: Text | None = None,
         reverse: bool = False,
         keys_only: bool = False,
         **options: Unpack[ReadOptions],
@@ -304,7 +303,7 @@ class Ledger:
         return self._native.state_receipt(to_bytes(key)).wait()
 
 
-def key_range(prefix: Text, start: Optional[Text], end: Optional[Text]) -> Optional[tuple[bytes, Optional[bytes]]]:
+def key_range(prefix: Text, start: Text | None, end: Text | None) -> tuple[bytes, bytes | None] | None:
     """Make a range of the bounds of a scan, if there are any."""
     if start is None and end is None:
         return None

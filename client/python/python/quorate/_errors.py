@@ -1,6 +1,6 @@
 """Everything that can go wrong, grouped by what a caller can do about it."""
 
-from typing import Any, Optional
+from typing import Any
 
 
 class QuorateError(Exception):
@@ -30,9 +30,9 @@ class RejectedError(QuorateError):
     """A stable word, such as ``precondition_failed``."""
     field: str
     """The part of the request that it is about; may be empty."""
-    precondition: Optional[int]
+    precondition: int | None
     """Which condition of the transaction does not hold, from 0."""
-    revision: Optional[int]
+    revision: int | None
     """The revision that the key of this condition has; 0 if it was never written."""
 
 
@@ -83,9 +83,9 @@ class ServerError(QuorateError):
 class UntrustedError(QuorateError):
     """A response or a receipt failed verification: do not rely on it, and do not retry."""
 
-    endpoint: Optional[str]
+    endpoint: str | None
     """Which node gave the answer."""
-    evidence: Optional[str]
+    evidence: str | None
     """If somebody signed statements that contradict each other, the proof. Keep it: ``quorate evidence`` reads it."""
 
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Literal, Optional, Union
+from typing import TYPE_CHECKING, Literal
 
 from quorate import _native
 from quorate._authenticate import Refusal, artifact_names
@@ -25,7 +25,7 @@ class Decision:
     """The result of a gate policy for one artifact. It is true only if the artifact may be used."""
 
     name: str
-    sha256: Optional[str]
+    sha256: str | None
     """``None`` for a directory entry that was not hashed."""
     allowed: bool
     """In report mode, this is true despite any refusals."""
@@ -48,7 +48,7 @@ class GateResult:
         return self.allowed
 
 
-def check_gate(ledger: Ledger, *artifacts: PathLike, policy: Union[GatePolicy, PathLike]) -> GateResult:
+def check_gate(ledger: Ledger, *artifacts: PathLike, policy: GatePolicy | PathLike) -> GateResult:
     """Evaluate a gate policy, or the one in a file, for artifacts that are named as for `authenticate`.
 
     If the policy cannot be evaluated, this raises an exception, also in report mode. No earlier result is reused.
@@ -61,14 +61,14 @@ def check_gate(ledger: Ledger, *artifacts: PathLike, policy: Union[GatePolicy, P
 
 
 def checking_gate(
-    ledger: _native.Ledger, artifacts: Iterable[PathLike], policy: Union[GatePolicy, PathLike]
-) -> "_native.Call[GateAnswer]":
+    ledger: _native.Ledger, artifacts: Iterable[PathLike], policy: GatePolicy | PathLike
+) -> _native.Call[GateAnswer]:
     """Prepare the call of `check_gate`."""
     parsed = policy._native if isinstance(policy, GatePolicy) else _native.GatePolicy.read(policy)  # noqa: SLF001
     return _native.check_gate(ledger, parsed, artifact_names(artifacts))
 
 
-def gate_result(answer: "GateAnswer") -> GateResult:
+def gate_result(answer: GateAnswer) -> GateResult:
     """Convert the result of that call."""
     mode, rows = answer
     decisions = tuple(

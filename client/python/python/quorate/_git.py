@@ -1,7 +1,5 @@
 """Reads the commit that a git repository has checked out. The crate ``quorate-notary`` derives its keys."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -3,7 +3,7 @@
 import os
 from collections.abc import Iterable
 from pathlib import Path
-from typing import Literal, Optional, Union
+from typing import Literal
 
 from quorate import _native
 from quorate._settings import PathLike, read_policies
@@ -11,11 +11,11 @@ from quorate._values import Receipt, Text, time_of, to_bytes
 
 
 def verify_receipt(
-    receipt: Union[str, os.PathLike[str]],
-    policy: Union[PathLike, Iterable[PathLike]],
+    receipt: str | os.PathLike[str],
+    policy: PathLike | Iterable[PathLike],
     *,
-    key: Optional[Text] = None,
-    membership: Union[PathLike, bytes, Literal[False], None] = None,
+    key: Text | None = None,
+    membership: PathLike | bytes | Literal[False] | None = None,
 ) -> Receipt:
     """Verify a receipt by a trust policy alone, without any server.
 
@@ -42,7 +42,7 @@ def verify_receipt(
     if isinstance(receipt, os.PathLike):
         paths.append(Path(receipt))
         receipt = _native.read_receipt(paths[-1])
-    source: Union[list[Path], Path, bytes]
+    source: list[Path] | Path | bytes
     if membership is None:
         source = paths
     elif membership is False:

@@ -5,11 +5,10 @@ are an argument, and the variables that describe a cluster are not read if a con
 reads variables and contexts with the code of the command line, and adds those that name no file or cluster.
 """
 
-from __future__ import annotations
-
 import os
+from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Callable, Union
+from typing import TYPE_CHECKING
 
 from quorate import _native
 from quorate._errors import ConfigError
@@ -19,7 +18,7 @@ if TYPE_CHECKING:
 
     from quorate._shapes import Saved, Settings
 
-PathLike = Union[str, os.PathLike[str]]
+PathLike = str | os.PathLike[str]
 
 
 def resolve(
@@ -110,7 +109,7 @@ def _saved_login(nodes: list[str], policies: list[Path], authority: Path | None)
     try:
         key = _native.saved_context(_contexts_file(), None, nodes, policies, authority)["api_key_file"]
         return key if key and key.with_suffix(".login").is_file() else None
-    except (ConfigError, OSError):
+    except ConfigError, OSError:
         return None
 
 
@@ -121,7 +120,7 @@ def _identity(
     given: Callable[[str], str | None],
     saved: Saved,
 ) -> tuple[bytes | None, Path | None, tuple[Path, Path] | None]:
-    """Find the API key, its file, or the certificate and its key. Arguments come first, then variables, then the context."""
+    """Find the API key, its file, or the certificate and its key: in arguments, then variables, then the context."""
     named_file = None
     if not (api_key or cert or cert_key):
         api_key, named_file, cert, cert_key = map(given, ("API_KEY", "API_KEY_FILE", "CERT", "CERT_KEY"))
@@ -183,7 +182,7 @@ def _user_file(base_variable: str, below_home: str, name: str) -> Path | None:
     base = Path(os.environ.get(base_variable) or "")
     try:
         return (base if base.is_absolute() else Path.home() / below_home) / "quorate" / name
-    except (KeyError, RuntimeError):
+    except KeyError, RuntimeError:
         # HOME is not set, and the user is not in the user database, as in many containers.
         return None
 

@@ -2,16 +2,16 @@
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
-from typing import TYPE_CHECKING, Literal, Optional, TypedDict, Union
+from datetime import UTC, datetime, timedelta
+from typing import TYPE_CHECKING, Literal, TypedDict
 
 if TYPE_CHECKING:
     from quorate import _shapes
 
-Text = Union[str, bytes]
+Text = str | bytes
 """A key or a value. A ``str`` is encoded as UTF-8."""
 
-Expiry = Optional[Union[datetime, timedelta]]
+Expiry = datetime | timedelta | None
 """When a value expires: a time with a time zone, or how long from now."""
 
 KeyState = Literal["present", "never_written", "deleted", "expired", "erased"]
@@ -21,28 +21,28 @@ KeyState = Literal["present", "never_written", "deleted", "expired", "erased"]
 class ReadOptions(TypedDict, total=False):
     """How to read."""
 
-    at: Optional[int]
+    at: int | None
     """As of which log index. Default: the present."""
-    max_staleness: Optional[float]
+    max_staleness: float | None
     """The maximum age of the response in seconds, which lets any node serve it. Default: it is up to date."""
-    timeout: Optional[float]
+    timeout: float | None
     """How many seconds the call may take."""
 
 
 class CommitOptions(TypedDict, total=False):
     """How to commit."""
 
-    idempotency_key: Optional[Text]
+    idempotency_key: Text | None
     """Names the request, so that it can be repeated, also by another process."""
     receipt: bool
     """Whether to return the proof."""
     certified: bool
     """Whether to wait until enough nodes have signed it. Otherwise the result is not proven."""
-    timeout: Optional[float]
+    timeout: float | None
     """How many seconds the call may take."""
 
 
-_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
 
 
@@ -60,19 +60,19 @@ class Entry:
     """
 
     key: bytes
-    value: Optional[bytes]
+    value: bytes | None
     """``None`` if there is none, see `state`; or if only keys were asked for."""
     state: KeyState
-    index: Optional[int]
+    index: int | None
     """The log index of the newest write."""
     revision: int
     """How often the key was written; 0: never."""
-    expires_at: Optional[datetime]
-    content_type: Optional[str]
+    expires_at: datetime | None
+    content_type: str | None
     attributes: Mapping[str, str]
 
     @property
-    def text(self) -> Optional[str]:
+    def text(self) -> str | None:
         """The value as text."""
         return None if self.value is None else self.value.decode()
 
@@ -85,15 +85,15 @@ class HistoryEntry:
     """The log index of the transaction."""
     revision: int
     """The number of the write, from 1."""
-    time: Optional[datetime]
+    time: datetime | None
     deleted: bool
     """Whether it deleted the key."""
-    value: Optional[bytes]
+    value: bytes | None
     """``None`` if the write was a delete, or the value was erased."""
-    erased_at: Optional[int]
+    erased_at: int | None
     """The log index of the transaction that erased the value."""
-    expires_at: Optional[datetime]
-    content_type: Optional[str]
+    expires_at: datetime | None
+    content_type: str | None
     attributes: Mapping[str, str]
 
 
@@ -110,7 +110,7 @@ class Committed:
     """The new revision of each key, in the order of the writes."""
     known: bool
     """Whether it was committed before, by a request with the same idempotency key."""
-    receipt: Optional[str]
+    receipt: str | None
     """The proof, if it was asked for. Anybody can verify it offline, see `quorate.verify_receipt`."""
 
 
@@ -131,9 +131,9 @@ class Operation:
     kind: Literal["put", "delete", "erase"]
     key: bytes
     revision: int
-    value: Optional[bytes]
-    expires_at: Optional[datetime]
-    content_type: Optional[str]
+    value: bytes | None
+    expires_at: datetime | None
+    content_type: str | None
     attributes: Mapping[str, str]
 
 
@@ -143,7 +143,7 @@ class TransactionRecord:
 
     index: int
     time: datetime
-    author: Optional[str]
+    author: str | None
     """Who made the request. The replicas verified this if it was signed; otherwise it is the leader's claim."""
     operations: tuple[Operation, ...]
 
@@ -155,8 +155,8 @@ class Receipt:
     index: int
     """The log index of the transaction; for a receipt about what a key holds, that of the last leaf before it."""
     time: datetime
-    author: Optional[str]
-    values: Mapping[bytes, Optional[bytes]]
+    author: str | None
+    values: Mapping[bytes, bytes | None]
     """The values by key; ``None`` where there was none, or the receipt does not show it."""
 
 
@@ -165,16 +165,16 @@ def time_of(micros: int) -> datetime:
     return _EPOCH + timedelta(microseconds=micros)
 
 
-def _optional_time(micros: Optional[int]) -> Optional[datetime]:
+def _optional_time(micros: int | None) -> datetime | None:
     return None if micros is None else time_of(micros)
 
 
-def micros_of(expiry: Expiry) -> Optional[int]:
+def micros_of(expiry: Expiry) -> int | None:
     """Make microseconds since 1970 of an expiry."""
     if expiry is None:
         return None
     if isinstance(expiry, timedelta):
-        expiry = datetime.now(timezone.utc) + expiry
+        expiry = datetime.now(UTC) + expiry
     if expiry.tzinfo is None:
         raise ValueError("expires_at has no time zone: write datetime.now(timezone.utc) + ..., or give a timedelta")
     return (expiry - _EPOCH) // _MICROSECOND
@@ -204,30 +204,30 @@ def key_list(keys: Iterable[Text]) -> list[bytes]:
 
 
 def reading(
-    *, at: Optional[int] = None, max_staleness: Optional[float] = None, timeout: Optional[float] = None
-) -> tuple[Optional[int], Optional[float], Optional[float]]:
+    *, at: int | None = None, max_staleness: float | None = None, timeout: float | None = None
+) -> tuple[int | None, float | None, float | None]:
     """Put the options of a read in their order."""
     return at, max_staleness, timeout
 
 
 def committing(
     *,
-    idempotency_key: Optional[Text] = None,
+    idempotency_key: Text | None = None,
     receipt: bool = False,
     certified: bool = True,
-    timeout: Optional[float] = None,
-) -> tuple[Optional[bytes], Optional[float], bool, bool]:
+    timeout: float | None = None,
+) -> tuple[bytes | None, float | None, bool, bool]:
     """Put the options of a commit in their order."""
     return None if idempotency_key is None else to_bytes(idempotency_key), timeout, certified, receipt
 
 
-def entry(answer: "_shapes.EntryAnswer") -> Entry:
+def entry(answer: _shapes.EntryAnswer) -> Entry:
     """Name the parts of an answer."""
     key, value, state, index, revision, expires_at, (content_type, attributes) = answer
     return Entry(key, value, state, index, revision, _optional_time(expires_at), content_type, dict(attributes))
 
 
-def history_entry(answer: "_shapes.HistoryAnswer") -> HistoryEntry:
+def history_entry(answer: _shapes.HistoryAnswer) -> HistoryEntry:
     """Name the parts of an answer."""
     index, revision, time, deleted, value, erased_at, expires_at, (content_type, attributes) = answer
     return HistoryEntry(
@@ -243,24 +243,24 @@ def history_entry(answer: "_shapes.HistoryAnswer") -> HistoryEntry:
     )
 
 
-def committed(answer: "_shapes.CommittedAnswer") -> Committed:
+def committed(answer: _shapes.CommittedAnswer) -> Committed:
     """Name the parts of an answer."""
     index, size, time, revisions, known, receipt = answer
     return Committed(index, size, time_of(time), tuple(revisions), known, receipt)
 
 
-def appended(answer: "tuple[_shapes.CommittedAnswer, list[bytes], str]") -> Appended:
+def appended(answer: tuple[_shapes.CommittedAnswer, list[bytes], str]) -> Appended:
     """Name the parts of an answer."""
     (index, size, time, revisions, known, receipt), keys, ledger = answer
     return Appended(index, size, time_of(time), tuple(revisions), known, receipt, tuple(keys), ledger)
 
 
-def transaction_record(answer: "_shapes.TransactionAnswer") -> TransactionRecord:
+def transaction_record(answer: _shapes.TransactionAnswer) -> TransactionRecord:
     """Name the parts of an answer."""
     index, time, author, operations = answer
     return TransactionRecord(index, time_of(time), author, tuple(_operation(each) for each in operations))
 
 
-def _operation(answer: "_shapes.OperationAnswer") -> Operation:
+def _operation(answer: _shapes.OperationAnswer) -> Operation:
     kind, key, revision, value, expires_at, (content_type, attributes) = answer
     return Operation(kind, key, revision, value, _optional_time(expires_at), content_type, dict(attributes))

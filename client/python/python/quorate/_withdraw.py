@@ -3,7 +3,7 @@
 import logging
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Optional
+from typing import TYPE_CHECKING
 
 from quorate import _native
 from quorate._authenticate import artifact_names
@@ -24,9 +24,7 @@ class Withdrawal:
     """The ids under which the version ranges were recorded. ``quorate advisory withdraw ID`` lifts them."""
 
 
-def untrust(
-    ledger: Ledger, *artifacts: PathLike, reason: Optional[str] = None, advisory: Optional[str] = None
-) -> Withdrawal:
+def untrust(ledger: Ledger, *artifacts: PathLike, reason: str | None = None, advisory: str | None = None) -> Withdrawal:
     """Record that artifacts, named as for `authenticate`, must not be used.
 
     A package URL can have a version range, which also covers versions that are recorded later. With ``advisory``,
@@ -39,7 +37,7 @@ def untrust(
 
 
 def unsupport(
-    ledger: Ledger, *artifacts: PathLike, reason: Optional[str] = None, advisory: Optional[str] = None
+    ledger: Ledger, *artifacts: PathLike, reason: str | None = None, advisory: str | None = None
 ) -> Withdrawal:
     """Like `untrust`, but record that the artifacts are no longer maintained."""
     return withdrawal(withdrawing(ledger._native, artifacts, reason, advisory, is_untrust=False).wait())  # noqa: SLF001
@@ -48,16 +46,16 @@ def unsupport(
 def withdrawing(
     ledger: _native.Ledger,
     artifacts: Iterable[PathLike],
-    reason: Optional[str],
-    advisory: Optional[str],
+    reason: str | None,
+    advisory: str | None,
     *,
     is_untrust: bool,
-) -> "_native.Call[WithdrawalAnswer]":
+) -> _native.Call[WithdrawalAnswer]:
     """Prepare the call of `untrust` or `unsupport`."""
     return _native.withdraw(ledger, artifact_names(artifacts), is_untrust, reason, advisory)
 
 
-def withdrawal(answer: "WithdrawalAnswer") -> Withdrawal:
+def withdrawal(answer: WithdrawalAnswer) -> Withdrawal:
     """Convert the result of that call, and log its warnings."""
     names, advisories, warnings = answer
     for warning in warnings:

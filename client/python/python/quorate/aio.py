@@ -16,7 +16,7 @@ after a cancelled step, and loses no item.
 from collections.abc import AsyncIterator, Collection, Iterable, Mapping
 from datetime import datetime
 from pathlib import Path
-from typing import Literal, Optional, TypeVar, Union
+from typing import Literal, Self, Unpack
 
 from quorate import _native, _values
 from quorate._authenticate import Authentication, authenticating, authentication
@@ -24,7 +24,6 @@ from quorate._client import Connection, key_range
 from quorate._gate import GatePolicy, GateResult, checking_gate, gate_result
 from quorate._settings import PathLike
 from quorate._transaction import Transaction
-from quorate._typing import Self, Unpack
 from quorate._values import (
     Appended,
     CommitOptions,
@@ -44,8 +43,6 @@ from quorate._withdraw import Withdrawal, withdrawal, withdrawing
 
 __all__ = ["Client", "Ledger", "authenticate", "check_gate", "unsupport", "untrust"]
 
-_T = TypeVar("_T")
-
 
 class Client(Connection):
     """A cluster. The arguments are those of `quorate.Client`."""
@@ -58,12 +55,12 @@ class Client(Connection):
         if error is None:
             await flush.start()
 
-    def ledger(self, name: Optional[str] = None) -> "Ledger":
+    def ledger(self, name: str | None = None) -> Ledger:
         """As `quorate.Client.ledger`."""
         name = _native.default_ledger(self._saved_ledger) if name is None else name
         return Ledger(self._native.ledger(name), name)
 
-    async def create_ledger(self, name: str) -> "Ledger":
+    async def create_ledger(self, name: str) -> Ledger:
         """As `quorate.Client.create_ledger`."""
         await self._native.create_ledger(name).start()
         return self.ledger(name)
@@ -110,8 +107,8 @@ class Ledger:
         key: Text,
         value: Text,
         *,
-        content_type: Optional[str] = None,
-        attributes: Optional[Mapping[str, str]] = None,
+        content_type: str | None = None,
+        attributes: Mapping[str, str] | None = None,
         expires_at: Expiry = None,
         **options: Unpack[CommitOptions],
     ) -> Committed:
@@ -134,7 +131,7 @@ class Ledger:
         self,
         *events: Text,
         stream: str = "default",
-        content_type: Optional[str] = None,
+        content_type: str | None = None,
         **options: Unpack[CommitOptions],
     ) -> Appended:
         """As `quorate.Ledger.append`."""
@@ -145,8 +142,8 @@ class Ledger:
         self,
         prefix: Text = b"",
         *,
-        start: Optional[Text] = None,
-        end: Optional[Text] = None,
+        start: Text | None = None,
+        end: Text | None = None,
         reverse: bool = False,
         keys_only: bool = False,
         **options: Unpack[ReadOptions],
@@ -192,7 +189,7 @@ class Ledger:
 async def authenticate(
     ledger: Ledger,
     *artifacts: PathLike,
-    author: Optional[str] = None,
+    author: str | None = None,
     components: bool = False,
     allow: Collection[Literal["unknown", "unsupported"]] = (),
 ) -> Authentication:
@@ -201,13 +198,13 @@ async def authenticate(
     return authentication(await call.start())
 
 
-async def check_gate(ledger: Ledger, *artifacts: PathLike, policy: Union[GatePolicy, PathLike]) -> GateResult:
+async def check_gate(ledger: Ledger, *artifacts: PathLike, policy: GatePolicy | PathLike) -> GateResult:
     """As `quorate.notary.check_gate`."""
     return gate_result(await checking_gate(ledger._native, artifacts, policy).start())  # noqa: SLF001
 
 
 async def untrust(
-    ledger: Ledger, *artifacts: PathLike, reason: Optional[str] = None, advisory: Optional[str] = None
+    ledger: Ledger, *artifacts: PathLike, reason: str | None = None, advisory: str | None = None
 ) -> Withdrawal:
     """As `quorate.notary.untrust`."""
     call = withdrawing(ledger._native, artifacts, reason, advisory, is_untrust=True)  # noqa: SLF001
@@ -215,20 +212,20 @@ async def untrust(
 
 
 async def unsupport(
-    ledger: Ledger, *artifacts: PathLike, reason: Optional[str] = None, advisory: Optional[str] = None
+    ledger: Ledger, *artifacts: PathLike, reason: str | None = None, advisory: str | None = None
 ) -> Withdrawal:
     """As `quorate.notary.unsupport`."""
     call = withdrawing(ledger._native, artifacts, reason, advisory, is_untrust=False)  # noqa: SLF001
     return withdrawal(await call.start())
 
 
-class _Items(AsyncIterator[_T]):
+class _Items[T](AsyncIterator[T]):
     """The items of a stream. This is not a generator, because the first cancellation would end one."""
 
-    def __init__(self, stream: "_native.Stream[_T]") -> None:
+    def __init__(self, stream: _native.Stream[T]) -> None:
         self._stream = stream
 
-    async def __anext__(self) -> _T:
+    async def __anext__(self) -> T:
         while (item := self._stream.poll()) is None:
             await self._stream.ready().start()
         return item

@@ -32,10 +32,11 @@ import os
 import re
 import time
 import uuid
+from collections.abc import Callable
 from dataclasses import dataclass, replace
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
-from typing import IO, Any, Callable, Optional, Union
+from typing import IO, Any
 
 from quorate import _git, _native
 from quorate._authenticate import Authentication, Concern, Finding, Refusal, authenticate
@@ -85,7 +86,7 @@ class _Reviewed:
     """The last write of a key that counts, and why the history or another identity makes it untrustworthy."""
 
     entry: Entry
-    problem: Optional[str] = None
+    problem: str | None = None
 
 
 class ImmudbWrapper:
@@ -116,15 +117,15 @@ class ImmudbWrapper:
 
     def __init__(  # noqa: PLR0917
         self,
-        username: Optional[str] = None,
-        password: Optional[str] = None,
-        database: Optional[str] = None,
-        immudb_address: Optional[str] = None,
+        username: str | None = None,
+        password: str | None = None,
+        database: str | None = None,
+        immudb_address: str | None = None,
         root_service: object = None,
-        public_key_file: Optional[PathLike] = None,
-        timeout: Optional[float] = None,
-        max_grpc_message_length: Optional[int] = None,  # noqa: ARG002
-        logger: Optional[logging.Logger] = None,
+        public_key_file: PathLike | None = None,
+        timeout: float | None = None,
+        max_grpc_message_length: int | None = None,  # noqa: ARG002
+        logger: logging.Logger | None = None,
         max_retries: int = 5,
         retry_timeout: float = 10,
     ) -> None:
@@ -182,19 +183,19 @@ class ImmudbWrapper:
         return f"{value:.2f} {units[0]}{suffix}"
 
     def notarize_file(
-        self, file: PathLike, user_metadata: Optional[dict[str, Any]] = None, *, retrust: bool = False
+        self, file: PathLike, user_metadata: dict[str, Any] | None = None, *, retrust: bool = False
     ) -> Answer:
         """Record a file as trusted, by its SHA-256."""
         digest, size = _hash_file(file)
         record = _native.file_record(_text(Path(file).name), self.get_size_format(size), digest, _text(self.username))
         return self.notarize(digest, _with_metadata(record, user_metadata or {}), retrust=retrust)
 
-    def authenticate_file(self, file: Union[PathLike, IO[bytes]]) -> Answer:
+    def authenticate_file(self, file: PathLike | IO[bytes]) -> Answer:
         """Return the record of a file, named or open, or an ``error`` if it is not trusted."""
         return self.authenticate(_hash_file(file)[0])
 
     def notarize_git_repo(
-        self, repo_path: PathLike, user_metadata: Optional[dict[str, Any]] = None, *, retrust: bool = False
+        self, repo_path: PathLike, user_metadata: dict[str, Any] | None = None, *, retrust: bool = False
     ) -> Answer:
         """Record the commit that is checked out as trusted.
 
@@ -244,7 +245,7 @@ class ImmudbWrapper:
         """Write a value: text, bytes, or any JSON-serializable object."""
         return self._without_login(lambda: self._write(key, value))
 
-    def verified_get(self, key: Text, revision: Optional[int] = None) -> Answer:
+    def verified_get(self, key: Text, revision: int | None = None) -> Answer:
         """Read a value regardless of its status: the latest, a given revision (from 1), or the previous one (-1)."""
 
         def read() -> Answer:
@@ -272,7 +273,7 @@ class ImmudbWrapper:
 
         return self._attempt(write)
 
-    def _notarize(self, values: list[tuple[str, bytes]], commit: Optional[_native.Commit], *, retrust: bool) -> Answer:
+    def _notarize(self, values: list[tuple[str, bytes]], commit: _native.Commit | None, *, retrust: bool) -> Answer:
         """Write records in one transaction, and answer with the last one."""
         key, stored, name = values[-1][0].encode(), values[-1][1], uuid.uuid4().bytes
 
@@ -281,13 +282,11 @@ class ImmudbWrapper:
             index, revision, micros, warnings = call.wait()
             for warning in warnings:
                 self._logger.warning("%s", warning)
-            return _answer(
-                key, _parse(stored), index, revision, datetime.fromtimestamp(micros // 1_000_000, timezone.utc)
-            )
+            return _answer(key, _parse(stored), index, revision, datetime.fromtimestamp(micros // 1_000_000, UTC))
 
         return self._attempt(write)
 
-    def _review(self, entry: Entry, commit: Optional[_native.Commit] = None) -> _Reviewed:
+    def _review(self, entry: Entry, commit: _native.Commit | None = None) -> _Reviewed:
         """Apply the rule of all verdicts. The current value may not count: it can be retracted, or amend an untrust."""
         if not entry.revision or not _DIGEST.fullmatch(entry.key):
             return _Reviewed(entry)
@@ -375,7 +374,7 @@ def _answer(key: bytes, value: Any, index: int, revision: int, written: datetime
     }
 
 
-def _parse(value: Optional[bytes]) -> Any:
+def _parse(value: bytes | None) -> Any:
     """Read JSON; what is none stays a text, or bytes."""
     try:
         return json.loads(value or b"")
@@ -387,13 +386,13 @@ def _parse(value: Optional[bytes]) -> Any:
         return value
 
 
-def _missing(entry: Entry) -> Optional[str]:
+def _missing(entry: Entry) -> str | None:
     if entry.value is not None:
         return None
     return "it was never notarized" if entry.state == "never_written" else f"its record is {entry.state}"
 
 
-def _check(entry: Entry) -> Optional[str]:
+def _check(entry: Entry) -> str | None:
     """Say why a value is not trusted. As in ``immudb_wrapper``, it need not be a record, nor have a status."""
     if entry.value is None:
         return _missing(entry)
@@ -409,11 +408,11 @@ def _encode(value: Any) -> bytes:
     return to_bytes(value if isinstance(value, (str, bytes)) else json.dumps(value))
 
 
-def _time_in_immudb(entry: Entry) -> Optional[datetime]:
+def _time_in_immudb(entry: Entry) -> datetime | None:
     """Say when an imported record was first written. SBOMs give that as the time of the build."""
     try:
-        return datetime.fromisoformat(entry.attributes["immudb.time"].replace("Z", "+00:00"))
-    except (KeyError, ValueError):
+        return datetime.fromisoformat(entry.attributes["immudb.time"])
+    except KeyError, ValueError:
         return None
 
 
@@ -439,7 +438,7 @@ def _folder_size(folder: PathLike) -> int:
     return total
 
 
-def _hash_file(file: Union[PathLike, IO[bytes]]) -> tuple[str, int]:
+def _hash_file(file: PathLike | IO[bytes]) -> tuple[str, int]:
     """Hash a file from its beginning, in pieces, while other threads run."""
     if isinstance(file, (str, os.PathLike)):
         with Path(file).open("rb", buffering=0) as opened:

@@ -82,7 +82,7 @@ impl Multiples {
     pub(super) fn times(&self, scalar: &Scalar) -> EdwardsPoint {
         let mut sum = EdwardsPoint::identity();
         let mut carry = 0;
-        for (position, row) in self.0.chunks_exact(ROW_LENGTH).enumerate() {
+        for (position, row) in self.0.as_chunks::<ROW_LENGTH>().0.iter().enumerate() {
             let digit = unsigned_digit(scalar, position) + carry;
             carry = usize::from(digit > ROW_LENGTH);
             match digit {

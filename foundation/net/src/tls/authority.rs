@@ -72,7 +72,7 @@ impl Authority {
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         params.use_authority_key_identifier_extension = false;
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let certificate = params.self_signed(&key)?.pem();
         Ok(Self { certificate, issuer: Issuer::new(params, key) })
     }
@@ -168,7 +168,7 @@ impl Authority {
     /// # Errors
     /// [`AuthorityError::Certificate`].
     pub fn self_signed_client() -> Result<ClientCertificate, AuthorityError> {
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, "Quorate client");
         let certificate = params.self_signed(&key)?.pem();
@@ -177,7 +177,7 @@ impl Authority {
     }
 
     fn issue(&self, params: CertificateParams) -> Result<Issued, AuthorityError> {
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let certificate = params.signed_by(&key, &self.issuer)?.pem();
         Ok(Issued { certificate, key: Zeroizing::new(key.serialize_pem()) })
     }

@@ -29,7 +29,7 @@ use super::{
 pub(super) const ALPN_HTTP2: &[u8] = b"h2";
 
 pub(super) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
+    Arc::new(quorate_http::tls::provider())
 }
 
 pub struct Credentials {

@@ -63,7 +63,8 @@ pub fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
 /// # Errors
 /// [`FileError::Io`]; in particular if the file exists.
 pub fn write_public(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
-    quorate_files::create(path, bytes, Readers::Everyone).map_err(|source| FileError::io("write", path, source))
+    quorate_files::create(path, bytes, Readers::Everyone)
+        .map_err(|source| FileError::io("write", path, source))
 }
 
 /// Reads a secret. The permissions checked are those of the open file, so nobody can swap it in between.

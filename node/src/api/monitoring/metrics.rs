@@ -11,11 +11,7 @@ use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use super::{named_metrics::set, resources};
 use crate::{
     activity::Direction,
-    api::{
-        interface::Api,
-        limits::shares::Pool,
-        metric_table,
-    },
+    api::{interface::Api, limits::shares::Pool, metric_table},
     consensus::Role,
     health::Ailment,
 };

@@ -12,10 +12,10 @@ use metrics_exporter_prometheus::PrometheusBuilder;
 
 use super::status::certification_lag;
 use crate::api::{
-        interface::Api,
-        limits::accounts::{AMOUNTS, TOTAL},
-        metric_table::METRICS,
-    };
+    interface::Api,
+    limits::accounts::{AMOUNTS, TOTAL},
+    metric_table::METRICS,
+};
 
 impl Api {
     /// These metrics, in the Prometheus text format.
@@ -49,7 +49,10 @@ impl Api {
             let labels = [("ledger", label.clone())];
             let lag = self.0.stalls.observe((name.clone(), None), &label, (certified, size), now);
             set(gauge!("quorate_certification_lag_seconds", &labels), lag.as_secs());
-            set(gauge!("quorate_ledger_frozen", &labels), u64::from(view.cluster().frozen.contains_key(name)));
+            set(
+                gauge!("quorate_ledger_frozen", &labels),
+                u64::from(view.cluster().frozen.contains_key(name)),
+            );
             if is_shown {
                 set(gauge!("quorate_ledger_size", &labels), size.get());
                 set(gauge!("quorate_certified_size", &labels), certified.get());
@@ -57,7 +60,8 @@ impl Api {
             }
             for (witness, size) in witnessed.remove(name).unwrap_or_default() {
                 let labels = [("witness", witness.clone()), ("ledger", label.clone())];
-                let lag = self.0.stalls.observe((name.clone(), Some(witness)), &label, (size, certified), now);
+                let lag =
+                    self.0.stalls.observe((name.clone(), Some(witness)), &label, (size, certified), now);
                 set(gauge!("quorate_witness_lag_seconds", &labels), lag.as_secs());
                 if is_shown {
                     set(gauge!("quorate_witness_size", &labels), size.get());
@@ -70,7 +74,8 @@ impl Api {
     fn measure_usage(&self) {
         let (view, quotas) = (self.view(), self.parts().quotas.now().unwrap_or_default());
         let is_hidden = self.parts().hides_private_ledgers && view.cluster().access.is_closed();
-        let label = |number, name: &str| if is_hidden { format!("_private-{number}") } else { name.to_owned() };
+        let label =
+            |number, name: &str| if is_hidden { format!("_private-{number}") } else { name.to_owned() };
         let principals = (1_u64..).zip(quotas.principal.keys());
         let principals = principals.map(|(number, name)| (Some(name.as_str()), label(number, name)));
         for (principal, label) in principals.chain([(None, TOTAL.to_owned())]) {

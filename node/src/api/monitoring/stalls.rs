@@ -52,11 +52,15 @@ mod tests {
     fn a_stuck_ledger_lags_although_another_one_advances() {
         let stalls = Stalls::default();
         let lag = |ledger: &str, size: u64, goal: u64, now_s: u64| {
-            let (key, sizes) = ((LedgerName::new(ledger).unwrap(), None), (TreeSize::new(size), TreeSize::new(goal)));
+            let (key, sizes) =
+                ((LedgerName::new(ledger).unwrap(), None), (TreeSize::new(size), TreeSize::new(goal)));
             stalls.observe(key, "", sizes, Duration::from_secs(now_s)).as_secs()
         };
         for now_s in [0, 100, 200] {
-            assert_eq!([lag("stuck", 8, 10 + now_s, now_s), lag("busy", now_s, now_s + 2, now_s)], [now_s, 0]);
+            assert_eq!(
+                [lag("stuck", 8, 10 + now_s, now_s), lag("busy", now_s, now_s + 2, now_s)],
+                [now_s, 0]
+            );
         }
         // An idle period before a write is no lag.
         assert_eq!([lag("stuck", 210, 210, 300), lag("stuck", 210, 212, 900)], [0, 0]);

@@ -1,6 +1,5 @@
 //! Every row of docs/trust.md, "Tested attacks": real nodes, real keys, real client. The
 //! table is printed by `make lies`.
-#![expect(clippy::unwrap_used, reason = "tests")]
 
 mod administrators;
 mod backups;

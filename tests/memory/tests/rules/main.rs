@@ -1,5 +1,4 @@
 //! Exercises each call of the in-memory cluster through the real client, which verifies the responses.
-#![expect(clippy::unwrap_used, reason = "the helpers of tests")]
 
 mod access;
 mod cluster;

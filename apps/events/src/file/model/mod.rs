@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use self::disk::Disk;
 use self::rotator::{Compress, Extension, Method, Mode, Operation};

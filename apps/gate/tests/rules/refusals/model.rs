@@ -256,7 +256,7 @@ impl Model {
 
     /// An erasure belongs to the step that wrote the value: it does not matter once that step is retracted.
     fn erase(&mut self, key: Key, (writer, is_last): (usize, bool)) {
-        let (now, owner) = (self.now(), Some(writer).filter(|_| !key.is_file()));
+        let (now, owner) = (self.now(), (!key.is_file()).then_some(writer));
         let effect = Add.certain_if(is_last || matches!(key, Key::Record(_) | Key::Attestation(..)));
         self.journal.insert(if is_last { now } else { writer }, owner, effect, Damaged(key));
         if let Key::Record(name) = key {
@@ -313,7 +313,7 @@ impl Model {
     }
 
     fn push(&mut self, effect: Effect, fact: Fact) {
-        let owner = Some(self.now()).filter(|_| !matches!(fact, Sealed(_) | Signed(..) | AwaitsAcceptance));
+        let owner = (!matches!(fact, Sealed(_) | Signed(..) | AwaitsAcceptance)).then_some(self.now());
         self.journal.insert(self.now(), owner, effect, fact);
     }
 

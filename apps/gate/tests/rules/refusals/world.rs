@@ -60,7 +60,9 @@ impl World {
         let directory = files.0.path().join("log");
         let setup = Setup { url: "https://log.example".to_owned(), directory, ..Setup::default() };
         let log = setup.run(&clients[&Actor::Administrator], Log::DEFAULT_LEDGER).await.unwrap();
-        let signing_keys = Vec::from(SIGNERS.map(|party| (party, KeyPair::generate().unwrap())));
+        let signing_keys = Vec::from(
+            SIGNERS.map(|party| (party, KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())),
+        );
         let register = |signers: &mut quorate_sigstore::Signers| {
             signing_keys.iter().try_for_each(|(party, key)| signers.allow(&party.principal(), &rule(key)))
         };
@@ -323,7 +325,7 @@ impl World {
     }
 
     async fn rotate(&mut self, client: &Client, party: Actor) -> Attempt {
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let log = Log::open(client.ledger(Log::DEFAULT_LEDGER)).await?;
         log.change_signers(|signers| signers.rotate(&party.principal(), &rule(&key))).await?;
         self.signing_keys.push((party, key));

@@ -73,7 +73,9 @@ impl Keyring {
 
     fn examine(&self, signatures: &[Vec<u8>], data: &[u8]) -> io::Result<Vec<Finding>> {
         let home = quorate_files::temporary_dir(&std::env::temp_dir())?;
-        let write = |name: &str, bytes: &[u8]| Draft::new(&home.path().join(name), Readers::Owner)?.with(bytes)?.replace_unsynced();
+        let write = |name: &str, bytes: &[u8]| {
+            Draft::new(&home.path().join(name), Readers::Owner)?.with(bytes)?.replace_unsynced()
+        };
         write("data", data)?;
         let mut findings = Vec::new();
         for signature in signatures {

@@ -29,7 +29,11 @@ pub(crate) enum Signers<'a> {
 }
 
 impl RepositoryPlace {
-    pub(crate) fn read(&self, signers: Signers<'_>, notices: &mut Vec<Notice>) -> Result<Vec<Artifact>, Error> {
+    pub(crate) fn read(
+        &self,
+        signers: Signers<'_>,
+        notices: &mut Vec<Notice>,
+    ) -> Result<Vec<Artifact>, Error> {
         let (Self::Apt(text) | Self::Yum(text)) = self;
         let location = Location::parse(text);
         let keyring = match signers {

@@ -66,11 +66,14 @@ fn signed_or_remote_metadata_needs_a_keyring() {
     let apt = RepositoryPlace::Apt(part.display().to_string());
     let yum = RepositoryPlace::Yum(root.path().display().to_string());
     let index = RepositoryPlace::Apt(part.join("Packages").display().to_string());
-    let refusal = |place: &RepositoryPlace| place.read(Signers::Unknown, &mut Vec::new()).unwrap_err().to_string();
+    let refusal =
+        |place: &RepositoryPlace| place.read(Signers::Unknown, &mut Vec::new()).unwrap_err().to_string();
     assert_eq!(apt.read(Signers::Unknown, &mut Vec::new()).unwrap().len(), 1);
-    for (place, signature) in
-        [(&apt, "dists/stable/InRelease"), (&index, "dists/stable/Release.gpg"), (&yum, "repodata/repomd.xml.asc")]
-    {
+    for (place, signature) in [
+        (&apt, "dists/stable/InRelease"),
+        (&index, "dists/stable/Release.gpg"),
+        (&yum, "repodata/repomd.xml.asc"),
+    ] {
         fs::write(root.path().join(signature), "any signature").unwrap();
         assert!(refusal(place).ends_with("because it is signed"), "{signature}");
         assert_eq!(apt.read(Signers::Unchecked, &mut Vec::new()).unwrap().len(), 1);

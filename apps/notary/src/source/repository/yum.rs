@@ -32,7 +32,7 @@ pub(super) fn read(place: &Location, keyring: Option<&Keyring>) -> Result<Vec<Ar
 
 /// The path and the checksum of the primary index.
 pub(super) fn primary(repomd: &mut dyn BufRead) -> io::Result<(String, Checksum)> {
-    let Some(Fields { file, sha256, sha512, .. }) = entries(repomd, b"data", "primary")?.into_iter().next()
+    let Some(Fields { file, sha256, sha512, .. }) = entries(repomd, "data", "primary")?.into_iter().next()
     else {
         return Err(io::Error::other("it lists no primary index"));
     };
@@ -43,11 +43,11 @@ pub(super) fn primary(repomd: &mut dyn BufRead) -> io::Result<(String, Checksum)
 }
 
 pub(super) fn packages(index: &mut dyn BufRead) -> io::Result<Vec<Listed>> {
-    entries(index, b"package", "rpm")?.into_iter().map(|fields| fields.validate("rpm")).collect()
+    entries(index, "package", "rpm")?.into_iter().map(|fields| fields.validate("rpm")).collect()
 }
 
 /// The children of the root element that have this name and `type`. Both documents describe a file with the same elements.
-fn entries(xml: &mut dyn BufRead, name: &[u8], kind: &str) -> io::Result<Vec<Fields>> {
+fn entries(xml: &mut dyn BufRead, name: &str, kind: &str) -> io::Result<Vec<Fields>> {
     let mut reader = Reader::from_reader(xml);
     reader.config_mut().expand_empty_elements = true;
     let (mut found, mut open, mut depth) = (Vec::new(), None::<Fields>, 0_usize);
@@ -62,25 +62,25 @@ fn entries(xml: &mut dyn BufRead, name: &[u8], kind: &str) -> io::Result<Vec<Fie
                     (2, own, _) if own == name && attribute(&element, "type")? == kind => {
                         open = Some(Fields::default());
                     }
-                    (3, b"version", Some(listed)) => listed.version = version(&element)?,
-                    (3, b"location", Some(listed)) => listed.file = attribute(&element, "href")?,
-                    (3, b"size", Some(listed)) => listed.size = attribute(&element, "package")?,
-                    (3, b"checksum", _) => algorithm = attribute(&element, "type")?,
+                    (3, "version", Some(listed)) => listed.version = version(&element)?,
+                    (3, "location", Some(listed)) => listed.file = attribute(&element, "href")?,
+                    (3, "size", Some(listed)) => listed.size = attribute(&element, "package")?,
+                    (3, "checksum", _) => algorithm = attribute(&element, "type")?,
                     _ => {}
                 }
             }
-            Event::Text(part) if matches!(depth, 3 | 4) => text.push_str(&String::from_utf8_lossy(&part)),
+            Event::Text(part) if matches!(depth, 3 | 4) => text.push_str(&part),
             Event::End(element) => {
                 match (depth, element.name().as_ref(), &mut open) {
                     (1, ..) => return Ok(found),
                     (2, ..) => found.extend(open.take()),
-                    (3, b"name", Some(listed)) => text.trim().clone_into(&mut listed.name),
-                    (3, b"checksum", Some(listed)) => match algorithm.as_str() {
+                    (3, "name", Some(listed)) => text.trim().clone_into(&mut listed.name),
+                    (3, "checksum", Some(listed)) => match algorithm.as_str() {
                         "sha256" => text.trim().clone_into(&mut listed.sha256),
                         "sha512" => text.trim().clone_into(&mut listed.sha512),
                         _ => {}
                     },
-                    (4, b"rpm:sourcerpm", Some(listed)) => text.trim().clone_into(&mut listed.source),
+                    (4, "rpm:sourcerpm", Some(listed)) => text.trim().clone_into(&mut listed.source),
                     _ => {}
                 }
                 depth = depth.saturating_sub(1);
@@ -101,5 +101,5 @@ fn version(element: &BytesStart<'_>) -> io::Result<String> {
 fn attribute(element: &BytesStart<'_>, name: &str) -> io::Result<String> {
     let value = element.try_get_attribute(name).map_err(io::Error::other)?.map(|it| it.value);
     let value = value.unwrap_or_default();
-    Ok(unescape(&String::from_utf8_lossy(&value)).map_err(io::Error::other)?.into_owned())
+    Ok(unescape(&value).map_err(io::Error::other)?.into_owned())
 }

@@ -8,7 +8,11 @@ fn named(names: &[&str]) -> CertificateDer<'static> {
     let mut params = rcgen::CertificateParams::default();
     params.subject_alt_names =
         names.iter().map(|name| rcgen::SanType::URI((*name).try_into().unwrap())).collect();
-    params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().der().clone()
+    params
+        .self_signed(&rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())
+        .unwrap()
+        .der()
+        .clone()
 }
 
 #[test]

@@ -73,7 +73,7 @@ fn self_signed() -> Issued {
     let mut params = rcgen::CertificateParams::default();
     let name = node(CLUSTER, 2).to_string();
     params.subject_alt_names = vec![rcgen::SanType::URI(name.try_into().unwrap())];
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let certificate = params.self_signed(&key).unwrap().pem();
     Issued { certificate, key: zeroize::Zeroizing::new(key.serialize_pem()) }
 }

@@ -170,7 +170,8 @@ fn authority() -> CertifiedIssuer<'static, KeyPair> {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.distinguished_name.push(DnType::CommonName, "authority");
-    CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
+    CertifiedIssuer::self_signed(params, KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())
+        .unwrap()
 }
 
 /// Starts an HTTP server. `respond` returns the status, which headers may follow, and the body. Also returns the requests.
@@ -304,7 +305,7 @@ fn a_layer_is_downloaded_once_and_a_broken_connection_is_not_corruption() {
 #[test]
 fn tls_uses_the_certificates_of_the_registry() {
     let Some(setup) = Setup::new() else { return };
-    let (authority, key) = (authority(), KeyPair::generate().unwrap());
+    let (authority, key) = (authority(), KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap());
     let certificate =
         CertificateParams::new(["127.0.0.1".to_owned()]).unwrap().signed_by(&key, &authority).unwrap();
     let tls = json!({"certificate": setup.write("tls.crt", certificate.pem()), "key": setup.write("tls.key", key.serialize_pem()),
