@@ -61,7 +61,7 @@ def hardened(world):
     restored.ready().check_holds(acknowledged)
     assert protection(restored) == (True, True)
     audit = json.loads(restored.quorate("audit", "--once", "--dir", "audit", "-o", "json"))
-    assert audit["ledgers"][0]["signatures"] == "1", audit
+    assert int(audit["ledgers"][0]["signatures"]) > len(acknowledged), audit
     yield "restore, grow to three, and audit the authority of the whole history"
 
 
