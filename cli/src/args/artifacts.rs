@@ -49,7 +49,7 @@ pub(crate) struct ArtifactArgs {
     #[arg(long, value_name = "FILE")]
     keyring: Vec<PathBuf>,
 
-    /// Accept the metadata of apt:// and yum:// without a keyring, whoever wrote it
+    /// Accept the metadata of apt:// and yum:// without checking its signature
     #[arg(long, conflicts_with = "keyring")]
     no_signature_check: bool,
 }

@@ -231,7 +231,7 @@ impl Global {
         let paths = self.settings()?.policy;
         let Some(path) = paths.first() else {
             return Err(CliError::usage(
-                "no trust policy was given, and the one inside a backup or an archive proves nothing: whoever made it chose the keys",
+                "no trust policy was given, and the one inside a backup or an archive proves nothing: its creator chose the keys",
                 "give --policy FILE with the cluster's default.policy, which every client has; if all copies are lost, see \
                  --trust-embedded-policy",
             ));
