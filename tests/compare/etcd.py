@@ -60,7 +60,8 @@ class Etcd(Party):
         key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
         (self.folder / "names").write_text("subjectAltName=IP:127.0.0.1\n")
         for command in (
-            [openssl, "req", "-x509", *key, "-keyout", "ca.key", "-out", "ca.crt", "-days", "2", "-subj", "/CN=authority"],
+            [openssl, "req", "-x509", *key, "-keyout", "ca.key", "-out", "ca.crt", "-days", "2", "-subj", "/CN=authority",
+             "-addext", "keyUsage=critical,keyCertSign"],
             [openssl, "req", *key, "-keyout", "member.key", "-out", "member.csr", "-subj", "/CN=member"],
             [openssl, "x509", "-req", "-in", "member.csr", "-CA", "ca.crt", "-CAkey", "ca.key", "-CAcreateserial",
              "-out", "member.crt", "-days", "2", "-extfile", "names"],
