@@ -92,10 +92,12 @@ pub(crate) async fn derive(database: &mut Database, document: &str) -> Result<De
     // Most attestations are not SBOMs.
     let parsed = bytes.as_deref().map(Sbom::parse);
     let sbom = parsed.as_ref().and_then(|parsed| parsed.as_ref().ok());
-    // The format of `sbom_components` has no rows for source packages, which are a second package URL of a component.
-    let has_two_urls =
-        |it: &Artifact| it.aliases.iter().filter(|it| matches!(it, Identity::Package(_))).count() > 1;
-    let may_have_sources = sbom.is_some_and(|sbom| sbom.components.iter().any(has_two_urls));
+    // The format of `sbom_components` has no rows for source packages and other URLs that are inferred.
+    let has_other_urls = |it: &Artifact| {
+        it.aliases.iter().filter(|it| matches!(it, Identity::Package(_))).count()
+            > usize::from(it.name.starts_with("pkg:"))
+    };
+    let may_have_sources = sbom.is_some_and(|sbom| sbom.components.iter().any(has_other_urls));
     let binaries =
         bytes.as_deref().filter(|_| may_have_sources).and_then(|it| Sbom::parse_without_sources(it).ok());
     let sbom = binaries.as_ref().or(sbom);

@@ -85,13 +85,14 @@ pub struct Uses {
 }
 
 impl PackageQuery {
-    /// Reads `pkg:…`, `hash:HEX`, `sha256:HEX`, `NAME` or `NAME@VERSION`. Returns `None` for an invalid URL or digest.
+    /// Reads `pkg:…`, `hash:HEX`, `sha256:HEX`, `NAME` or `NAME@VERSION`. Returns `None` for an invalid URL or digest, and for a
+    /// name with a range, which has no order without an ecosystem.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.trim();
         match text.split_once(':') {
             Some((scheme, _)) if scheme.eq_ignore_ascii_case("pkg") => {
-                return Package::parse(text).map(Self::Url);
+                return Package::parse_with_range(text).ok()?.map(Self::Url);
             }
             Some(("hash" | "sha256", hex)) => {
                 return Hash::from_hex(&hex.to_ascii_lowercase()).ok().map(Self::Digest);
@@ -101,7 +102,8 @@ impl PackageQuery {
         // A leading @ begins a scope of npm.
         let (path, version) = text.rsplit_once('@').filter(|(path, _)| !path.is_empty()).unzip();
         let name = path.unwrap_or(text).rsplit(['/', ':']).next().filter(|name| !name.is_empty())?;
-        Some(Self::Name { name: name.to_owned(), version: version.map(str::to_owned) })
+        let has_range = version.is_some_and(|version| Package::generic(name, version).range() != Ok(None));
+        (!has_range).then(|| Self::Name { name: name.to_owned(), version: version.map(str::to_owned) })
     }
 }
 
@@ -163,7 +165,7 @@ mod tests {
             let expected = PackageQuery::Name { name: name.into(), version: version.map(Into::into) };
             assert_eq!(PackageQuery::parse(text), Some(expected));
         }
-        for invalid in ["", "pkg:npm", "hash:12"] {
+        for invalid in ["", "pkg:npm", "hash:12", "lodash@<4.17.21", "lodash@*", "pkg:npm/a@<x"] {
             assert_eq!(PackageQuery::parse(invalid), None);
         }
     }

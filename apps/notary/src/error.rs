@@ -167,6 +167,14 @@ pub enum AdvisoryError {
         /// The id of the advisory.
         id: String,
     },
+    /// An exception under an alias would also exempt from another vulnerability.
+    #[error("the advisory {id} also blocks {selected}: to exempt the artifact from both, name {id} itself")]
+    Shared {
+        /// The id of the advisory.
+        id: String,
+        /// The other vulnerability.
+        selected: String,
+    },
     /// An exception has no reason.
     #[error("an exception needs a reason")]
     NoReason,

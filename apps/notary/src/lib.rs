@@ -35,9 +35,9 @@ pub use observer::{Notice, Observer, Skipped, Stage};
 pub use quorate_verdict::gate::{Endorsement, Refusal};
 pub use quorate_verdict::rule::{Advisory, AdvisoryChange};
 pub use quorate_verdict::{
-    Artifact, Assessment, Background, Coverage, Dependencies, Identity, Kind, Outcome, Package, PackageRange,
-    RangeError, Record, Review, Sbom, SbomError, Size, Status, StoredFile, TrustedRecord, Verdict,
-    authorship, commit, hash_list, rule, shell_word, wrapper,
+    Artifact, Assessment, Background, Coverage, Dependencies, Doubt, Identity, Kind, Outcome, Package,
+    PackageRange, RangeError, Record, Review, Sbom, SbomError, Size, Status, StoredFile, TrustedRecord,
+    Verdict, authorship, commit, hash_list, rule, shell_word, wrapper,
 };
 pub use source::{Artifacts, ParsedSbom, Source, Unchecked, identify, parse_sbom};
 #[cfg(feature = "images")]

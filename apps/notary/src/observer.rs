@@ -81,6 +81,13 @@ pub enum Notice {
     },
     /// The ledger has its first version range, which clients of earlier releases do not see.
     FirstRange,
+    /// An advisory was not withdrawn under its alias, because it also blocks another vulnerability.
+    AdvisoryKept {
+        /// The id of the advisory.
+        id: String,
+        /// The other vulnerability.
+        selected: String,
+    },
 }
 
 /// Counts the directory entries that were not hashed.

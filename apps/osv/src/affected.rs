@@ -3,21 +3,20 @@
 //! Contract: nothing is dropped silently. Whatever is not represented exactly is listed in `flaws` or `limitations`, and then the
 //! record must not lift anything.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::Unbounded;
 
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_notary::{Coverage, Package, PackageRange};
 use serde_json::Value;
 
-use crate::ecosystem;
 use crate::events::{self, RangeFault};
 use crate::record::{Record, elements, strings};
+use crate::{ecosystem, stream};
 
 #[derive(Default)]
 pub(crate) struct Affected {
     pub(crate) ranges: BTreeSet<PackageRange>,
-    /// The ecosystems of the selected entries, with their releases.
+    /// The ecosystems of all entries, with their releases.
     pub(crate) ecosystems: BTreeSet<String>,
     /// Whether the record has entries, but none in the selected ecosystems.
     pub(crate) is_elsewhere: bool,
@@ -25,6 +24,8 @@ pub(crate) struct Affected {
     pub(crate) flaws: Vec<String>,
     /// Valid statements that a ledger can only approximate.
     pub(crate) limitations: Vec<String>,
+    /// The releases of distributions that are not understood, so that their ranges apply to all releases.
+    pub(crate) unknown_releases: BTreeSet<String>,
 }
 
 impl Affected {
@@ -37,56 +38,70 @@ impl Affected {
             affected.flaws.push("it lists no `affected` package".to_owned());
         }
         affected.is_elsewhere = !entries.is_empty();
+        let mut selected = Vec::new();
         for entry in entries {
             let name = entry["package"]["ecosystem"].as_str();
+            affected.ecosystems.extend(name.map(str::to_owned));
             if name.is_none_or(|name| ecosystem::is_selected(name, selection)) {
                 affected.is_elsewhere = false;
-                affected.ecosystems.extend(name.map(str::to_owned));
-                affected.add_entry(entry, record.is_malware);
+                selected.extend(affected.package(entry, record).map(|package| (package, entry)));
             }
+        }
+        // A distribution lists a package once for each of its fixed builds, and the range of a later build contains the earlier ones.
+        let mut fixed = BTreeMap::<_, Vec<_>>::new();
+        for (package, entry) in selected.iter().filter(|(package, _)| package.has_release()) {
+            fixed.entry(package).or_default().extend(fixed_versions(entry));
+        }
+        for (package, entry) in &selected {
+            affected.add_entry(
+                package,
+                entry,
+                fixed.get(package).map_or(&[], Vec::as_slice),
+                record.is_malware,
+            );
         }
         affected.flaws.dedup();
         affected.limitations.dedup();
         // The packages of a withdrawn record only help to find its ranges in the ledger.
         if record.is_withdrawn {
-            affected.ecosystems.clear();
+            affected.unknown_releases.clear();
             affected.flaws.clear();
             affected.limitations.clear();
         }
         affected
     }
 
-    fn add_entry(&mut self, entry: &Value, is_malware: bool) {
+    fn add_entry(&mut self, package: &Package, entry: &Value, fixed: &[&str], is_malware: bool) {
         let ranges = elements(&entry["ranges"], "ranges", &mut self.flaws);
-        let Some(package) = self.package(&entry["package"], ranges) else { return };
         let versions = strings(&entry["versions"], "versions", &mut self.flaws);
         if ranges.is_empty() && versions.is_empty() {
             self.approximate(
-                &package,
+                package,
                 RangeFault::Invalid("it has no `ranges` or `versions`".to_owned()),
                 is_malware,
             );
         }
         let mut intervals = Vec::new();
         for range in ranges {
-            match events::ranges(&package, range) {
+            match events::ranges(package, range, fixed) {
                 Ok(ranges) if ranges.is_empty() && versions.is_empty() && is_malware => {
                     self.approximate(
-                        &package,
+                        package,
                         RangeFault::Invalid("it contains no version".to_owned()),
                         false,
                     );
                 }
                 Ok(ranges) => intervals.extend(ranges),
-                // OSV lists the releases that a range of commits contains.
-                Err(RangeFault::Unordered) if is_git(range) && !versions.is_empty() => {}
+                // A range of commits only repeats what the entry says about releases.
+                Err(RangeFault::Unordered)
+                    if is_git(range) && (!versions.is_empty() || !ranges.iter().all(is_git)) => {}
                 Err(RangeFault::Unordered) if !is_open_ended(range) && !versions.is_empty() => {
                     self.limitations.push(format!(
                         "the versions of {package} cannot be ordered, so only the listed ones are blocked"
                     ));
                 }
                 Err(fault) => self.approximate(
-                    &package,
+                    package,
                     fault,
                     is_malware && (versions.is_empty() || is_open_ended(range)),
                 ),
@@ -94,18 +109,19 @@ impl Affected {
         }
         // Feeds repeat the versions that their intervals contain, and extend that list with every release.
         let listed: Vec<_> =
-            versions.iter().map(String::as_str).filter(|it| !is_inside(&package, it, &intervals)).collect();
+            versions.iter().map(String::as_str).filter(|it| !is_inside(package, it, &intervals)).collect();
         if !listed.is_empty() {
-            match PackageRange::list(&package, &listed) {
+            match PackageRange::list(package, &listed) {
                 Ok(list) => intervals.push(list),
-                Err(error) => self.approximate(&package, RangeFault::Invalid(error.to_string()), is_malware),
+                Err(error) => self.approximate(package, RangeFault::Invalid(error.to_string()), is_malware),
             }
         }
         self.ranges.extend(intervals);
     }
 
     /// The ecosystem and the name are required, so they take precedence over the optional URL.
-    fn package(&mut self, package: &Value, ranges: &[Value]) -> Option<Package> {
+    fn package(&mut self, entry: &Value, record: &Record) -> Option<Package> {
+        let (package, ranges) = (&entry["package"], elements(&entry["ranges"], "ranges", &mut Vec::new()));
         let [ecosystem, name, url] =
             ["ecosystem", "name", "purl"].map(|field| package[field].as_str().unwrap_or_default());
         let all_versions =
@@ -122,7 +138,11 @@ impl Affected {
                 ));
             }
         }
-        found
+        let found = ecosystem::in_release(found?, ecosystem);
+        if ecosystem.contains(':') && !found.has_release() && found.is_of_distribution() {
+            self.unknown_releases.insert(ecosystem.to_owned());
+        }
+        Some(stream::limit(found, entry, &fixed_versions(entry), &record.summary))
     }
 
     /// Reports versions that cannot be determined, and blocks all in their place if `blocks_all` is set.
@@ -143,6 +163,12 @@ impl Affected {
     }
 }
 
+fn fixed_versions(entry: &Value) -> Vec<&str> {
+    let ranges = entry["ranges"].as_array().into_iter().flatten().filter(|range| !is_git(range));
+    let events = ranges.filter_map(|range| range["events"].as_array()).flatten();
+    events.filter_map(|event| event["fixed"].as_str()).map(str::trim).collect()
+}
+
 fn is_git(range: &Value) -> bool {
     range["type"].as_str().is_some_and(|kind| kind.eq_ignore_ascii_case("git"))
 }
@@ -156,10 +182,5 @@ fn is_open_ended(range: &Value) -> bool {
 }
 
 fn is_inside(package: &Package, version: &str, intervals: &[PackageRange]) -> bool {
-    let url = || format!("{package}@{}", utf8_percent_encode(version, NON_ALPHANUMERIC));
-    // A version cannot be appended to a subpath.
-    !intervals.is_empty()
-        && !package.to_string().contains('#')
-        && Package::parse(&url())
-            .is_some_and(|it| intervals.iter().any(|range| range.coverage(&it) == Coverage::Inside))
+    intervals.iter().any(|range| range.coverage(&package.with_version(version)) == Coverage::Inside)
 }

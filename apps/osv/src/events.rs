@@ -1,7 +1,7 @@
 //! Converts the events of one OSV range into intervals.
 //!
 //! Contract: the result covers exactly the versions that OSV's evaluation algorithm calls affected, whatever the order of the
-//! events. If any event cannot be read or ordered, there is no result.
+//! events, except those that the caller knows to be fixed. If any event cannot be read or ordered, there is no result.
 
 use std::cmp::Ordering;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
@@ -33,8 +33,12 @@ struct Event<'a> {
 
 type Interval<'a> = (Bound<&'a str>, Bound<&'a str>);
 
-/// `range` is an element of `affected[].ranges`.
-pub(crate) fn ranges(package: &Package, range: &Value) -> Result<Vec<PackageRange>, RangeFault> {
+/// `range` is an element of `affected[].ranges`. The versions in `fixed` are left out.
+pub(crate) fn ranges(
+    package: &Package,
+    range: &Value,
+    fixed: &[&str],
+) -> Result<Vec<PackageRange>, RangeFault> {
     let is_semver = match range["type"].as_str().map(str::to_uppercase).as_deref() {
         Some("SEMVER") => true,
         Some("ECOSYSTEM") => false,
@@ -42,14 +46,15 @@ pub(crate) fn ranges(package: &Package, range: &Value) -> Result<Vec<PackageRang
         _ => return Err(RangeFault::Invalid("its `type` is not SEMVER, ECOSYSTEM or GIT".to_owned())),
     };
     let events = parse(&range["events"]).map_err(RangeFault::Invalid)?;
-    let semver = Package::parse("pkg:npm/semver").filter(|_| is_semver);
-    let order = Order(semver.as_ref().unwrap_or(package));
+    let order = Order { package, is_semver };
     order.check(&events)?;
     let convert = |interval| match interval {
         (Included(first), Included(last)) if first == last => PackageRange::list(package, &[first]),
         (lower, upper) => PackageRange::interval(package, is_semver, lower, upper),
     };
-    let ranges = intervals(events, &order).into_iter().map(convert);
+    let intervals =
+        fixed.iter().fold(intervals(events, &order), |rest, version| without(rest, version, &order));
+    let ranges = intervals.into_iter().map(convert);
     let ranges = ranges.filter(|range| !matches!(range, Err(RangeError::Empty)));
     ranges.collect::<Result<_, _>>().map_err(|error| {
         if order.is_known() { RangeFault::Invalid(error.to_string()) } else { RangeFault::Unordered }
@@ -85,11 +90,14 @@ fn parse(events: &Value) -> Result<Vec<Event<'_>>, String> {
 }
 
 /// The order of this package's versions, in which `0` precedes everything.
-struct Order<'a>(&'a Package);
+struct Order<'a> {
+    package: &'a Package,
+    is_semver: bool,
+}
 
 impl Order<'_> {
     fn is_known(&self) -> bool {
-        self.0.compare_versions("1.0.0", "2.0.0").is_some()
+        self.package.compare_bounds(self.is_semver, "1.0.0", "2.0.0").is_some()
     }
 
     /// Events that all have the same version need no order.
@@ -98,9 +106,9 @@ impl Order<'_> {
         if versions().min() == versions().max() {
             return Ok(());
         }
-        match versions()
-            .find(|version| *version != "0" && self.0.compare_versions(version, version).is_none())
-        {
+        match versions().find(|version| {
+            *version != "0" && self.package.compare_bounds(self.is_semver, version, version).is_none()
+        }) {
             None => Ok(()),
             Some(version) if self.is_known() => {
                 Err(RangeFault::Invalid(format!("{version:?} is not a valid version")))
@@ -113,7 +121,7 @@ impl Order<'_> {
         if a == "0" || b == "0" {
             return (a != "0").cmp(&(b != "0"));
         }
-        self.0.compare_versions(a, b).unwrap_or(Ordering::Equal)
+        self.package.compare_bounds(self.is_semver, a, b).unwrap_or(Ordering::Equal)
     }
 }
 
@@ -147,4 +155,20 @@ fn intervals<'a>(events: Vec<Event<'a>>, order: &Order<'_>) -> Vec<Interval<'a>>
     }
     intervals.extend(open.map(|lower| (lower, limit.map_or(Unbounded, Excluded))));
     intervals
+}
+
+/// Splits the interval that has `version` strictly within it.
+fn without<'a>(intervals: Vec<Interval<'a>>, version: &'a str, order: &Order<'_>) -> Vec<Interval<'a>> {
+    let is_on_side = |bound, side| match bound {
+        Included(bound) | Excluded(bound) => {
+            order.package.compare_bounds(order.is_semver, bound, version) == Some(side)
+        }
+        Unbounded => order.package.compare_bounds(order.is_semver, version, version).is_some(),
+    };
+    let split =
+        |(lower, upper)| match is_on_side(lower, Ordering::Less) && is_on_side(upper, Ordering::Greater) {
+            true => vec![(lower, Excluded(version)), (Excluded(version), upper)],
+            false => vec![(lower, upper)],
+        };
+    intervals.into_iter().flat_map(split).collect()
 }

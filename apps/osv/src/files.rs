@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use flate2::read::DeflateDecoder;
 use rawzip::{CompressionMethod, FileReader, ZipArchive, ZipFileHeaderRecord};
 
-use crate::record::Record;
+use crate::record::{Parsed, Record};
 use crate::report::Problem;
 use crate::values::Values;
 
@@ -20,7 +20,8 @@ const EXTENSIONS: [&str; 4] = ["json", "jsonl", "ndjson", "zip"];
 
 /// Passes every record and problem in `paths` to `sink`, until that returns false. The path `-` is standard input.
 pub(crate) fn read(paths: &[PathBuf], sink: &mut dyn FnMut(Result<Record, Problem>) -> bool) {
-    let mut reader = Reader { sink, is_stopped: false, files: 0, ancestors: BTreeSet::new() };
+    let mut reader =
+        Reader { sink, is_stopped: false, files: 0, ancestors: BTreeSet::new(), open_page: None };
     for path in paths {
         let before = reader.files;
         let result = if path == "-" { reader.text("stdin", io::stdin()) } else { reader.path(path) };
@@ -30,6 +31,10 @@ pub(crate) fn read(paths: &[PathBuf], sink: &mut dyn FnMut(Result<Record, Proble
         });
         reader.report(&path.display().to_string(), result);
     }
+    if let source @ Some(_) = reader.open_page.take() {
+        let message = "this response of the OSV API has a `next_page_token`, but no page follows it; import all pages in their order";
+        reader.send(Err(Problem { source, advisory: None, message: message.to_owned() }));
+    }
 }
 
 struct Reader<'a> {
@@ -38,6 +43,8 @@ struct Reader<'a> {
     files: usize,
     /// The directories that are being read. A symbolic link can lead back to one.
     ancestors: BTreeSet<PathBuf>,
+    /// The source of the last response of the OSV API, unless that was the last page.
+    open_page: Option<String>,
 }
 
 impl Reader<'_> {
@@ -103,7 +110,13 @@ impl Reader<'_> {
         {
             let source = if line == 1 { name.to_owned() } else { format!("{name}, line {line}") };
             match text {
-                Ok(text) => Record::parse(&source, text).into_iter().for_each(|record| self.send(record)),
+                Ok(text) => {
+                    let Parsed { records, has_next_page } = Record::parse(&source, text);
+                    records.into_iter().for_each(|record| self.send(record));
+                    if let Some(has_next_page) = has_next_page {
+                        self.open_page = has_next_page.then_some(source);
+                    }
+                }
                 Err(message) => self.send(Err(Problem { source: Some(source), advisory: None, message })),
             }
         }

@@ -12,7 +12,7 @@ pub fn accepts(input: &[u8]) -> bool {
     let Ok(mut values) = Values::new(input) else { return false };
     let mut is_accepted = false;
     while let Ok(Some((_, text))) = values.next() {
-        for record in Record::parse("input", text.unwrap_or_default()).into_iter().flatten() {
+        for record in Record::parse("input", text.unwrap_or_default()).records.into_iter().flatten() {
             let affected = Affected::read(&record, &[]);
             for range in &affected.ranges {
                 let stored = serde_json::to_value(range)

@@ -9,10 +9,12 @@ use std::thread;
 use quorate_notary::{AdvisoryChange, Error, ImportOptions, Notary};
 use tokio::sync::mpsc;
 
+use crate::candidates::Candidates;
 use crate::files;
 use crate::record::Record;
 use crate::report::{Problem, Report};
-use crate::selection::{Candidates, Selection};
+use crate::selection::Selection;
+use crate::wanted::Wanted;
 
 /// The most advisories in one call to the ledger.
 const BATCH: usize = 4_000;
@@ -46,21 +48,30 @@ pub async fn import(
     options: ImportOptions,
     progress: impl Fn(Progress),
 ) -> Result<Report, Error> {
-    let mut candidates = Candidates::new(selection);
-    let (sender, mut batches) = mpsc::channel(1);
-    let paths = paths.to_vec();
-    // This is not a task of the runtime, whose shutdown would wait for a read from standard input.
-    let reader = thread::spawn(move || read(&paths, &sender));
-    let mut count = 0;
-    while let Some(batch) = batches.recv().await {
-        count += batch.len();
-        consider(notary, batch, &mut candidates).await?;
-        progress(Progress::Read(count));
+    let wanted = Wanted::new(notary.selected().await?, selection);
+    let mut candidates = gather(notary, paths, Candidates::new(selection, wanted), &progress).await?;
+    let mut missed = candidates.learn_names();
+    // A pipe cannot be read again.
+    if !missed.is_empty() && paths.iter().all(|path| path != "-" && (path.is_file() || path.is_dir())) {
+        candidates = gather(notary, paths, Candidates::new(selection, candidates.wanted), &progress).await?;
+        missed = candidates.learn_names();
     }
-    if let Err(panic) = reader.join() {
-        std::panic::resume_unwind(panic);
+    let (mut advisories, to_remember, mut report) = candidates.finish();
+    report.problems.extend(missed.into_iter().map(|id| Problem {
+        source: None,
+        advisory: Some(id),
+        message: "it is about a selected vulnerability under another name, and was skipped; import the feed from a file".to_owned(),
+    }));
+    let needs_memory = !to_remember.is_empty() && !options.dry_run;
+    if needs_memory && notary.select(to_remember).await? {
+        report.transactions += 1;
+    } else if needs_memory {
+        report.warnings.extend(selection.ids.iter().map(|id| Problem {
+            source: None,
+            advisory: Some(id.clone()),
+            message: "your role cannot make the ledger remember it, so name it in every import".to_owned(),
+        }));
     }
-    let (mut advisories, mut report) = candidates.finish();
     // Packages that share an index name share a key. Writing them together keeps its history short, which every verdict reads.
     advisories
         .sort_by_cached_key(|advisory| advisory.ranges.first().map(|range| range.package().index_name()));
@@ -78,6 +89,28 @@ pub async fn import(
         }
     }
     Ok(report)
+}
+
+async fn gather<'a>(
+    notary: &Notary,
+    paths: &[PathBuf],
+    mut candidates: Candidates<'a>,
+    progress: impl Fn(Progress),
+) -> Result<Candidates<'a>, Error> {
+    let (sender, mut batches) = mpsc::channel(1);
+    let paths = paths.to_vec();
+    // This is not a task of the runtime, whose shutdown would wait for a read from standard input.
+    let reader = thread::spawn(move || read(&paths, &sender));
+    let mut count = 0;
+    while let Some(batch) = batches.recv().await {
+        count += batch.len();
+        consider(notary, batch, &mut candidates).await?;
+        progress(Progress::Read(count));
+    }
+    if let Err(panic) = reader.join() {
+        std::panic::resume_unwind(panic);
+    }
+    Ok(candidates)
 }
 
 fn read(paths: &[PathBuf], sender: &mpsc::Sender<Batch>) {
@@ -109,13 +142,15 @@ async fn consider(notary: &Notary, batch: Batch, candidates: &mut Candidates<'_>
     }
     let ids: Vec<_> = vulnerabilities.iter().map(|record| record.id.as_str()).collect();
     for (record, state) in vulnerabilities.iter().zip(notary.advisory_states(&ids).await?) {
-        let mut is_followed = state.modified.is_some();
+        let mut followed = state.modified.map(|_| state.ecosystems.as_slice());
         // Selected releases accumulate, until a withdrawal lets the user choose again.
-        if is_followed && !state.ecosystems.is_empty() && candidates.selection.limits(record) {
-            let ranges = notary.indexed_advisory(&record.id).await?;
-            is_followed = ranges.iter().any(|range| range.lifted_at.is_none());
+        if !state.ecosystems.is_empty()
+            && candidates.is_limited(record)
+            && notary.indexed_advisory(&record.id).await?.iter().all(|range| range.lifted_at.is_some())
+        {
+            followed = None;
         }
-        candidates.add(record, is_followed.then_some(state.ecosystems.as_slice()));
+        candidates.add(record, followed);
     }
     Ok(())
 }

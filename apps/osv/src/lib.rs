@@ -7,8 +7,11 @@
 #![deny(missing_docs)]
 
 mod affected;
+mod candidates;
 mod ecosystem;
 mod events;
+#[cfg(test)]
+mod feeds;
 mod files;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
@@ -16,8 +19,11 @@ mod import;
 mod record;
 mod report;
 mod selection;
+mod stream;
 mod values;
+mod wanted;
 
+pub use ecosystem::check_ecosystem;
 pub use import::{Progress, import};
 pub use report::{Problem, Problems, Report};
 pub use selection::Selection;

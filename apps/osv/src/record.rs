@@ -9,6 +9,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
+use crate::ecosystem;
 use crate::report::Problem;
 
 /// The summary is stored with every range of the advisory.
@@ -18,8 +19,10 @@ pub(crate) struct Record {
     /// The file and line.
     pub(crate) source: String,
     pub(crate) id: String,
-    /// Its `aliases`, and the `upstream` ids by which a distribution refers to a CVE.
+    /// Other ids of the same vulnerability.
     pub(crate) aliases: Vec<String>,
+    /// The vulnerabilities that it fixes, if it is a distribution's advisory.
+    pub(crate) upstream: Vec<String>,
     pub(crate) modified: Micros,
     pub(crate) summary: String,
     pub(crate) is_withdrawn: bool,
@@ -35,6 +38,7 @@ struct Fields<'a> {
     id: Value,
     aliases: Value,
     upstream: Value,
+    related: Value,
     modified: Value,
     withdrawn: Value,
     summary: Value,
@@ -43,21 +47,37 @@ struct Fields<'a> {
     affected: Option<&'a RawValue>,
 }
 
-/// A response of the OSV API.
+/// A response of the OSV API, which omits empty fields.
 #[derive(Deserialize)]
 struct Response<'a> {
     #[serde(borrow)]
-    vulns: Vec<&'a RawValue>,
+    vulns: Option<Vec<&'a RawValue>>,
+    #[serde(alias = "nextPageToken")]
+    next_page_token: Option<String>,
+}
+
+/// The contents of one JSON value.
+pub(crate) struct Parsed {
+    pub(crate) records: Vec<Result<Record, Problem>>,
+    /// For a response of the OSV API, whether another page follows it.
+    pub(crate) has_next_page: Option<bool>,
 }
 
 impl Record {
     /// Reads one JSON value, which is a record or a response of the OSV API.
-    pub(crate) fn parse(source: &str, text: &str) -> Vec<Result<Self, Problem>> {
+    pub(crate) fn parse(source: &str, text: &str) -> Parsed {
         match Self::parse_one(source, text) {
-            Err(_) if let Ok(Response { vulns }) = serde_json::from_str(text) => {
-                vulns.iter().map(|record| Self::parse_one(source, record.get())).collect()
+            Err(_)
+                if let Ok(Response { vulns, next_page_token }) = serde_json::from_str(text)
+                    && text.starts_with('{')
+                    && (vulns.is_some() || next_page_token.is_some() || !text.contains('"')) =>
+            {
+                Parsed {
+                    records: vulns.iter().flatten().map(|it| Self::parse_one(source, it.get())).collect(),
+                    has_next_page: Some(next_page_token.is_some_and(|token| !token.is_empty())),
+                }
             }
-            result => vec![result],
+            result => Parsed { records: vec![result], has_next_page: None },
         }
     }
 
@@ -78,12 +98,13 @@ impl Record {
             .filter(|id| !id.is_empty())
             .ok_or_else(|| refuse("it has no `id`"))?;
         let mut flaws = Vec::new();
-        let mut aliases = strings(&fields.aliases, "aliases", &mut flaws);
+        let aliases = strings(&fields.aliases, "aliases", &mut flaws);
         let affected = fields.affected.map_or("null", RawValue::get);
         let is_malware = aliases.iter().map(String::as_str).chain([id]).any(|id| id.starts_with("MAL-"))
             || contains(&fields.database_specific["cwe_ids"], "CWE-506")
             || has_malicious_category(affected);
-        aliases.extend(strings(&fields.upstream, "upstream", &mut flaws));
+        let mut upstream = strings(&fields.upstream, "upstream", &mut flaws);
+        upstream.extend(related_fixes(&fields.related, affected));
         let mut time = |name: &str, value: &Value| {
             value.as_str().and_then(parse_time).unwrap_or_else(|| {
                 flaws.push(format!("`{name}` is not a time such as 2026-12-01T09:30:00Z"));
@@ -97,6 +118,7 @@ impl Record {
             source: source.to_owned(),
             id: id.to_owned(),
             aliases,
+            upstream,
             modified,
             summary: shorten(fields.summary.as_str().unwrap_or_default().trim(), MAX_SUMMARY_CHARACTERS),
             is_withdrawn,
@@ -106,9 +128,9 @@ impl Record {
         })
     }
 
-    /// Whether `name` is the id or an alias. People type ids in any letter case.
-    pub(crate) fn is_called(&self, name: &str) -> bool {
-        self.aliases.iter().chain([&self.id]).any(|id| id.eq_ignore_ascii_case(name))
+    /// Its id, its aliases and what it fixes.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &String> {
+        [&self.id].into_iter().chain(&self.aliases).chain(&self.upstream)
     }
 
     pub(crate) fn problem(&self, message: String) -> Problem {
@@ -137,6 +159,21 @@ pub(crate) fn strings(value: &Value, field: &str, flaws: &mut Vec<String>) -> Ve
         flaws.push(format!("`{field}` has an element that is empty or not a string"));
     }
     texts
+}
+
+/// The CVEs under `related`, if the record is of a distribution that lists its fixes there.
+fn related_fixes(related: &Value, affected: &str) -> Vec<String> {
+    #[derive(Deserialize)]
+    struct Entry {
+        package: Value,
+    }
+    let mut names = strings(related, "related", &mut Vec::new());
+    names.retain(|name| name.starts_with("CVE-"));
+    let lists_fixes =
+        |entry: &Entry| entry.package["ecosystem"].as_str().is_some_and(ecosystem::lists_fixes_as_related);
+    let are_fixes = !names.is_empty()
+        && serde_json::from_str::<Vec<Entry>>(affected).is_ok_and(|entries| entries.iter().any(lists_fixes));
+    if are_fixes { names } else { Vec::new() }
 }
 
 fn contains(array: &Value, word: &str) -> bool {

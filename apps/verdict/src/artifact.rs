@@ -98,9 +98,9 @@ impl Artifact {
     }
 
     /// Creates the artifact for a package URL, with the source package that its qualifiers name as an alias. Returns `None` if
-    /// `url` is not a package URL.
+    /// `url` is not a package URL. An invalid range is kept as the version, so that whatever needs the range reports it.
     pub fn from_url(url: &str) -> Option<Self> {
-        let package = Package::parse(url)?;
+        let package = Package::parse_with_range(url).unwrap_or_else(|_| Package::parse(url))?;
         let source = package.source_in_argument(url);
         Some(Self::from_package(package, Kind::Package).built_from(source))
     }
@@ -123,6 +123,21 @@ impl Artifact {
             _ => None,
         });
         binary.is_some_and(|binary| source.can_be_source_of(&binary))
+    }
+
+    /// Whether the artifact itself states this package with more qualifiers, which then decide whether a range covers it.
+    ///
+    /// Any writer can store an alias, so a stored one never takes an artifact out of a range.
+    pub fn knows_better(&self, package: &Package) -> bool {
+        let own = || {
+            self.aliases
+                .iter()
+                .filter_map(|alias| if let Identity::Package(it) = alias { Some(it) } else { None })
+        };
+        match own().any(|own| own == package) {
+            true => own().any(|own| own.adds_epoch_to(package)),
+            false => own().any(|own| own.is_stored_as(package)),
+        }
     }
 
     /// Stands for what an SBOM describes. Its key never has a record, so only its aliases count.

@@ -43,6 +43,14 @@ impl Identity {
         }
     }
 
+    /// The identity as a ledger stores it.
+    pub(crate) fn stored(&self) -> Self {
+        match self {
+            Self::Package(package) => Self::Package(package.stored()),
+            _ => self.clone(),
+        }
+    }
+
     pub(crate) const fn is_digest(&self) -> bool {
         matches!(self, Self::Digest(_))
     }
@@ -71,12 +79,16 @@ impl fmt::Display for Identity {
 
 impl Serialize for Identity {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
+        match self {
+            Self::Package(package) => serializer.serialize_str(&package.stored().qualified_url()),
+            _ => serializer.collect_str(self),
+        }
     }
 }
 
 impl<'de> Deserialize<'de> for Identity {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Self::parse(&String::deserialize(deserializer)?).ok_or_else(|| de::Error::custom("not an identity"))
+        let identity = Self::parse(&String::deserialize(deserializer)?);
+        identity.map(|it| it.stored()).ok_or_else(|| de::Error::custom("not an identity"))
     }
 }

@@ -28,7 +28,7 @@ pub mod wrapper;
 pub use artifact::{Artifact, Kind, PURL};
 pub use gate::{Decision, Enforcement, GatePolicy, Refusal, Rule, Support, evaluate};
 pub use identity::Identity;
-pub use package::{Coverage, Package, PackageRange, RangeError};
+pub use package::{Coverage, Doubt, Package, PackageRange, RangeError};
 pub use predicate::{Predicate, is_of_type};
 pub use record::{Record, Size, Status, Unapproved};
 pub use rule::{Assessment, Background, Review, TrustedRecord};

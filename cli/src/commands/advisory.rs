@@ -37,7 +37,7 @@ enum Command {
     },
     /// Show the ranges and exceptions of an advisory, including the ranges that were lifted
     Show {
-        /// The ID of the advisory
+        /// The ID of the advisory, or an alias such as a CVE
         #[arg(value_name = "ID")]
         id: String,
     },
@@ -45,11 +45,11 @@ enum Command {
     #[command(after_help = "\
 The packages are no longer untrusted because of this advisory, but do not become trusted. It needs
 the role notary or administrator. An import restores the advisory only if the feed has modified it,
-or if --id names it.
+or if --id names it. Withdrawing a name that --id has selected also ends that selection.
 
   quorate advisory withdraw MAL-2026-1 --reason 'false positive'")]
     Withdraw {
-        /// The ID of the advisory
+        /// The ID of the advisory, or an alias such as a CVE
         #[arg(value_name = "ID")]
         id: String,
 

@@ -1,7 +1,7 @@
 //! `quorate where-used`: the artifacts that contain a package.
 
 use quorate_mirror::{PackageQuery, Subject, Usage};
-use quorate_notary::PackageRange;
+use quorate_notary::Package;
 use serde::Serialize;
 
 use crate::args::Global;
@@ -74,19 +74,17 @@ impl Artifact {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    let range = PackageRange::parse(&args.package).map_err(|error| {
+    Package::parse_with_range(&args.package).map_err(|error| {
         CliError::usage(
             error,
             "correct the range and keep it in quotes; docs/version-ranges.md lists the forms",
         )
     })?;
-    let subject = range
-        .map(Subject::Range)
-        .or_else(|| PackageQuery::parse(&args.package).map(Subject::from))
-        .ok_or_else(|| {
-            let next = "write pkg:TYPE/NAME@VERSION, a name, or hash: and 64 hex digits";
-            CliError::usage(format!("{:?} does not name a package", args.package), next)
-        })?;
+    let subject = PackageQuery::parse(&args.package).map(Subject::from).ok_or_else(|| {
+        let next =
+            "write pkg:TYPE/NAME@VERSION, a name, or hash: and 64 hex digits; a range needs a package URL";
+        CliError::usage(format!("{:?} does not name a package", args.package), next)
+    })?;
     online(global, async |session| {
         let mut snapshot = args.copy.artifacts(session).await?;
         let uses = snapshot.uses(subject).await?;

@@ -133,7 +133,7 @@ pub(crate) fn component(finding: &Finding) -> String {
     let own = finding.component.as_deref().unwrap_or("(the artifact itself)");
     let path = finding.path.iter().map(String::as_str).chain([own]).collect::<Vec<_>>().join(" > ");
     let alias = finding.matched_as.as_ref().map(|alias| format!(" as {alias}")).unwrap_or_default();
-    let doubt = if finding.incomparable { " (its version cannot be compared)" } else { "" };
+    let doubt = finding.doubt.as_ref().map(|doubt| format!(" ({doubt})")).unwrap_or_default();
     format!("{path}{alias}{doubt}")
 }
 

@@ -103,6 +103,11 @@ fn message(notice: &Notice) -> String {
             text::line(&withdrawal.identity.to_string()),
             withdrawal.verdict.word()
         ),
+        Notice::AdvisoryKept { id, selected } => format!(
+            "{} stays in force, because it is also an advisory of {}; withdraw that too, or the advisory by its own ID",
+            text::line(id),
+            text::line(selected)
+        ),
         Notice::FirstRange => "this is the ledger's first version range, and clients of earlier releases do not see ranges: add \
              requires = [\"ranges\"] to each gate policy, which makes their gates refuse everything until they are upgraded"
             .to_owned(),

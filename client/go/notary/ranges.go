@@ -18,6 +18,8 @@ type versionRange struct {
 	url purl.URL
 	// versions is a vers string.
 	versions string
+	// limits has the qualifiers that limit it to a release or a stream of a distribution.
+	limits string
 }
 
 var versPattern = regexp.MustCompile(`^vers:[^/]+/(.+)$`)
@@ -72,12 +74,13 @@ func (s *search) checkRanges(ctx context.Context) error {
 		}
 		for _, stated := range ranges {
 			exception := fmt.Sprintf("_privileged/notary/exception/%s/%s", s.digest, advisoryHash(stated.advisory))
-			if stated.isAll() {
+			isCertain := stated.isAll() && stated.limits == ""
+			if isCertain {
 				if err := s.view.readCurrent(ctx, []string{exception}); err != nil {
 					return err
 				}
 			}
-			if stated.isAll() && !s.view.current[exception].Exists() {
+			if isCertain && !s.view.current[exception].Exists() {
 				s.withdraw(identity, VerdictError{Verdict: stated.status, Advisory: stated.advisory, Reason: stated.reason})
 			} else if stated.status.severity() > worst.severity() {
 				worst = stated.status
@@ -104,7 +107,7 @@ func (v *view) rangesFor(ctx context.Context, of identity) (ranges []statedRange
 			isDamaged = true
 		}
 		for _, stated := range added {
-			if !of.url.MatchesAnyVersion(stated.url) {
+			if !of.url.IsNamedBy(stated.url, !stated.isAll()) {
 				continue
 			}
 			key := "_privileged/notary/advisory/" + advisoryHash(stated.advisory).String()
@@ -149,6 +152,7 @@ func parseRange(value []byte) (r versionRange, ok bool) {
 	if !decodeFields(value, map[string]any{"package": &url, "versions": &r.versions}, "package", "versions") {
 		return r, false
 	}
+	_, r.limits, _ = strings.Cut(url, "?")
 	r.url, ok = purl.Parse(url)
 	return r, ok && versPattern.MatchString(r.versions)
 }
@@ -160,6 +164,7 @@ func parseDecision(value []byte) (d decision, ok bool) {
 	var lifts json.RawMessage
 	fields := map[string]any{
 		"advisory": new(string), "ranges": &ranges, "modified": &d.modified, "lifts": &lifts, "reason": new(string), "ecosystems": new([]string),
+		"aliases": new([]string),
 	}
 	if json.Unmarshal(value, &all) != nil || !decodeFields(value, fields) {
 		return d, false

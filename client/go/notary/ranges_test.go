@@ -44,7 +44,7 @@ func TestAnImportLiftsOnlyWhatItsRecordNoLongerLists(t *testing.T) {
 	f := newFixture(t)
 	kept, dropped := f.recorded("pkg:npm/kept@1.0.0"), f.recorded("pkg:npm/dropped@1.0.0")
 	const affected = `{"package":{"ecosystem":"npm","name":%q},"ranges":[{"type":"SEMVER","events":[{"introduced":"0"}]}]}`
-	const report = `{"id":"MAL-2026-1","modified":"2026-01-0%dT00:00:00Z","affected":[%s]}`
+	const report = `{"id":"MAL-2026-1","aliases":["GHSA-1"],"modified":"2026-01-0%dT00:00:00Z","affected":[%s]}`
 	f.run("advisory", "import", f.file("1.json", fmt.Sprintf(report, 1, fmt.Sprintf(affected+","+affected, "kept", "dropped"))))
 	f.want(dropped, notary.Untrusted)
 	f.run("advisory", "import", "--retrust", f.file("2.json", fmt.Sprintf(report, 2, fmt.Sprintf(affected, "kept"))))

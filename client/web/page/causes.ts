@@ -25,11 +25,11 @@ export function effect(ledger: string, { status, exception }: Cause): Child {
   return [pill('warn', 'exempt'), ' until ', time(expires), ', ', transactionLink(ledger, index), statedReason(reason)]
 }
 
-export function covered({ component, identity, incomparable }: Cause): Child {
+export function covered({ component, identity, doubt }: Cause): Child {
   return [
     code(abbreviate(component ?? identity)),
     component !== null && component !== identity && [' as ', code(abbreviate(identity))],
-    incomparable && muted('Its version cannot be compared with the range, so it counts as covered.'),
+    doubt !== null && muted(`It counts as covered, because ${doubt}.`),
   ]
 }
 

@@ -130,8 +130,10 @@ export interface Cause {
   reason: string
   /** The transaction that recorded it. */
   index: number | null
-  /** Whether the range applies only because the version cannot be compared with it. */
+  /** Whether the range applies only because something about the package is unknown. */
   incomparable: boolean
+  /** What is unknown, such as "its version cannot be compared". */
+  doubt: string | null
   /** If there is one, the advisory does not count against this artifact until it expires. */
   exception: { expires: Date; reason: string; index: number } | null
 }

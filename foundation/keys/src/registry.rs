@@ -33,6 +33,7 @@ families! {
     RETRACTION_REASON: "_privileged/notary/reason" "", "notary", Protected("the reason is lost, and the retraction stays in force");
     MIGRATED_AND_SEALED: "_privileged/notary/migrated" "", "notary", Protected("the ledger counts as not migrated");
     ADVISORY: "_privileged/notary/advisory/" "HASH", "notary", Protected("the ranges that it lifted count again");
+    SELECTION: "_privileged/notary/selection" "", "notary", Protected("imports stop following the vulnerabilities that it selected");
     EXCEPTION: "_privileged/notary/exception/" "SHA256/HASH", "notary", Protected("the exception ends");
     SBOM: "sbom/" "SHA256/PART", "notary", Protected(DOCUMENT_LOST);
     ATTESTATION: "attestation/" "SUBJECT/SHA256", "sigstore", Protected("gates refuse the artifact until the attestation is stored again or retracted");

@@ -81,7 +81,7 @@ fn package_urls() -> Target {
             assert_eq!(named, package);
         }
         for package in package.source(source).into_iter().chain([package]).filter(has_unambiguous_spelling) {
-            assert_eq!(Package::parse(&package.url_with_epoch()), Some(package));
+            assert_eq!(Package::parse(&package.qualified_url()), Some(package));
         }
         true
     })

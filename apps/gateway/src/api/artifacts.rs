@@ -7,7 +7,7 @@ use quorate_client::{Hash, LogIndex};
 use quorate_notary::rule::Concern;
 use quorate_notary::{
     AdvisoryError, Artifact, Artifacts, Assessment, Claim, Error as NotaryError, Finding, Kind,
-    NotarizeOptions, Notary, Notice, Package, PackageRange, Record, Recorded, Requirements, Status,
+    NotarizeOptions, Notary, Notice, Package, Record, Recorded, Requirements, Status,
 };
 use quorate_sigstore::{Log, Search, SignerId};
 use serde::Deserialize;
@@ -92,30 +92,19 @@ impl RecordBody {
     }
 }
 
-/// Spells each `vers` qualifier as the version of its URL, because an artifact keeps no qualifiers. The notary decides what a range
-/// may be used for.
-fn spell_ranges(artifacts: &mut [Object<Named>], status: Status) -> Result<(), Problem> {
-    for (position, Object(Named { id, .. })) in artifacts.iter_mut().enumerate() {
-        match PackageRange::parse(id) {
-            Ok(Some(range)) if Package::parse(id).is_some_and(|it| it.version().is_empty()) => {
-                *id = range.to_string()
-            }
-            Err(error) if status != Status::Trusted => {
-                return Err(invalid_id(position, AdvisoryError::from(error)));
-            }
-            _ => {}
-        }
+/// An invalid range would be withdrawn as a literal version. The notary decides what a valid one may be used for.
+fn check_ranges(artifacts: &[Object<Named>]) -> Result<(), Problem> {
+    for (position, Object(Named { id, .. })) in artifacts.iter().enumerate() {
+        Package::parse_with_range(id).map_err(|error| invalid_id(position, AdvisoryError::from(error)))?;
     }
     Ok(())
 }
 
 /// Each record has its own copy of the claim, so their total size is checked as they are built.
-fn to_record(
-    mut artifacts: Vec<Object<Named>>,
-    status: Status,
-    claim: &Claim,
-) -> Result<Vec<Artifact>, Problem> {
-    spell_ranges(&mut artifacts, status)?;
+fn to_record(artifacts: Vec<Object<Named>>, status: Status, claim: &Claim) -> Result<Vec<Artifact>, Problem> {
+    if status != Status::Trusted {
+        check_ranges(&artifacts)?;
+    }
     let (mut records, mut bytes) = (Vec::new(), 0);
     for artifact in identify(artifacts, MAX_RECORDED)? {
         let record = Record::new(&artifact, status, &claim.signer, &claim.attributes).to_bytes();

@@ -153,7 +153,8 @@ impl<'a> Tally<'a> {
             listed_in: None,
             status: if is_exempt { "exempt" } else { withdrawal.unwrap_or(status).word() },
             stopped: withdrawal.is_some(),
-            incomparable: matched.is_incomparable,
+            incomparable: matched.doubt.is_some(),
+            doubt: matched.doubt.map(|doubt| doubt.to_string()),
             causes: records.chain(review.advisories.iter().map(of_range)).collect(),
         }
     }

@@ -71,8 +71,11 @@ pub struct Finding {
     pub status: &'static str,
     /// Whether it is withdrawn itself, so that the default policy refuses the artifact for it.
     pub stopped: bool,
-    /// Whether it matches only because its version is missing or cannot be compared.
+    /// Whether it matches only because something about it is unknown.
     pub incomparable: bool,
+    /// What is unknown, in that case.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub doubt: Option<String>,
     /// The untrusts and advisories that apply to it.
     pub causes: Vec<Cause>,
 }

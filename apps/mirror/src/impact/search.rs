@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use quorate_client::Hash;
 use quorate_core::hash::sha256;
-use quorate_keys::registry::RANGE;
-use quorate_notary::rule::Profile;
+use quorate_keys::registry::{ADVISORY, RANGE};
+use quorate_notary::rule::{AdvisoryRange, Decision, Profile};
 use quorate_notary::{Artifact, Identity, Kind, Package, awaits_acceptance};
 
 use super::examiner::Examiner;
@@ -35,17 +35,31 @@ impl Snapshot {
         Box::pin(self.search(&Selection::new(subjects), DefaultGate::new(is_restore_pending))).await
     }
 
-    /// Whether the ledger has ever had a range under this id. It reads all ranges.
+    /// Whether the ledger has ever had an advisory with this id or alias. It reads all ranges and decisions.
     ///
     /// # Errors
     /// [`Error`] if the database fails.
-    pub async fn has_advisory(&mut self, id: &str) -> Result<bool, Error> {
-        let field = Cell::Text(format!(r#""advisory":{}"#, serde_json::Value::from(id)));
+    pub async fn has_advisory(&mut self, name: &str) -> Result<bool, Error> {
         let query = format!(
-            "SELECT key FROM operations WHERE {} AND replace(value, $1, '') <> value LIMIT 1",
-            has_prefix(RANGE.prefix())
+            "SELECT value FROM operations WHERE (({}) OR ({})) AND replace(lower(value), $1, '') <> lower(value)",
+            has_prefix(RANGE.prefix()),
+            has_prefix(ADVISORY.prefix())
         );
-        Ok(!self.database.rows(&query, &[field]).await?.is_empty())
+        let quoted = Cell::Text(serde_json::Value::from(name.to_ascii_lowercase()).to_string());
+        // The text may also be in another field.
+        let has_name = |value: &[u8]| {
+            let ids = AdvisoryRange::read_all(value).into_iter().flatten().map(|range| range.advisory);
+            let aliases = serde_json::from_slice::<Decision>(value).into_iter().flat_map(|it| it.aliases);
+            ids.chain(aliases).any(|own| own.eq_ignore_ascii_case(name))
+        };
+        Ok(self
+            .database
+            .rows(&query, &[quoted])
+            .await?
+            .iter()
+            .flatten()
+            .filter_map(Cell::as_bytes)
+            .any(has_name))
     }
 
     /// The packages that are notarized or listed in any SBOM under one of these names, in any ecosystem, namespace and version,

@@ -5,7 +5,7 @@ use std::fmt;
 
 use quorate_client::Hash;
 use quorate_notary::rule::Profile;
-use quorate_notary::{Coverage, Identity, Package, PackageRange, RangeError};
+use quorate_notary::{Coverage, Doubt, Identity, Package, PackageRange, RangeError};
 
 use crate::index::Term;
 
@@ -20,7 +20,7 @@ pub enum Subject {
     Package(Package),
     /// The versions in a range, whether or not the ledger holds it.
     Range(PackageRange),
-    /// The ranges that are in force under this id.
+    /// The ranges that are in force under this id or alias.
     Advisory(String),
     /// A package of any ecosystem with this name, ignoring ASCII case.
     Name {
@@ -83,7 +83,7 @@ impl Subject {
     }
 
     fn coverage(&self, identity: &Identity) -> Coverage {
-        let inside = |is_inside| if is_inside { Coverage::Inside } else { Coverage::Outside };
+        let inside = Coverage::of;
         match (self, identity) {
             (Self::Range(range), Identity::Package(package)) => range.coverage(package),
             (Self::Name { name, version }, Identity::Package(package)) => {
@@ -96,7 +96,7 @@ impl Subject {
             (Self::Package(wanted), Identity::Package(package))
                 if package.version().is_empty() && package.matches_any_version(wanted) =>
             {
-                Coverage::Incomparable
+                Coverage::Doubtful(Doubt::Version)
             }
             (Self::Package(wanted) | Self::Identity(Identity::Package(wanted)), _) => {
                 inside(match identity {
@@ -128,9 +128,9 @@ impl fmt::Display for Subject {
 /// The subjects of one query. Without any, everything that is withdrawn matches.
 pub(super) struct Selection<'a> {
     pub(super) subjects: &'a [Subject],
-    /// Both maps lead to positions in `subjects`.
+    /// Both maps lead to positions in `subjects`. The names of advisories are in uppercase.
     by_term: BTreeMap<Term, Vec<usize>>,
-    by_advisory: BTreeMap<&'a str, Vec<usize>>,
+    by_advisory: BTreeMap<String, Vec<usize>>,
 }
 
 /// Why something belongs to a selection.
@@ -138,7 +138,7 @@ pub(super) struct Selection<'a> {
 pub(super) struct Match {
     /// `None` if its own record or name matched.
     pub(super) identity: Option<Identity>,
-    pub(super) is_incomparable: bool,
+    pub(super) doubt: Option<Doubt>,
     /// The positions of all subjects that it matches.
     pub(super) subjects: Vec<usize>,
 }
@@ -148,7 +148,7 @@ impl<'a> Selection<'a> {
         let mut selection = Self { subjects, by_term: BTreeMap::new(), by_advisory: BTreeMap::new() };
         for (position, subject) in subjects.iter().enumerate() {
             if let Subject::Advisory(id) = subject {
-                selection.by_advisory.entry(id).or_default().push(position);
+                selection.by_advisory.entry(id.to_uppercase()).or_default().push(position);
             }
             subject
                 .terms()
@@ -165,13 +165,17 @@ impl<'a> Selection<'a> {
     /// Describes the first certain match, or else an incomparable one.
     pub(super) fn find(&self, Profile { review, identities, .. }: &Profile) -> Option<Match> {
         let (mut found, mut subjects) = (Vec::new(), Vec::new());
-        for identity in identities.iter().filter(|_| !self.by_term.is_empty()) {
+        let counts = |identity: &&Identity| match identity {
+            Identity::Package(package) => !review.artifact.knows_better(package),
+            _ => true,
+        };
+        for identity in identities.iter().filter(|_| !self.by_term.is_empty()).filter(counts) {
             for position in
                 Term::with_name(identity).iter().filter_map(|term| self.by_term.get(term)).flatten()
             {
                 let coverage = self.subjects[*position].coverage(identity);
                 if coverage.is_covered() {
-                    found.push((coverage == Coverage::Incomparable, Some(identity.clone())));
+                    found.push((coverage.doubt(), Some(identity.clone())));
                     subjects.push(*position);
                 }
             }
@@ -181,22 +185,22 @@ impl<'a> Selection<'a> {
         for position in self.by_term.get(&Term::of_name(own_name)).into_iter().flatten() {
             if matches!(&self.subjects[*position], Subject::Name { name, .. } if name.eq_ignore_ascii_case(own_name))
             {
-                found.push((false, None));
+                found.push((None, None));
                 subjects.push(*position);
             }
         }
         for range in &review.advisories {
-            let named = self.by_advisory.get(range.stated.advisory.as_str());
-            if named.is_some() || self.subjects.is_empty() {
-                found.push((range.is_incomparable, Some(Identity::Package(range.package.clone()))));
-                subjects.extend(named.into_iter().flatten());
+            let named = range.names.all().filter_map(|name| self.by_advisory.get(&name.to_uppercase()));
+            let named: Vec<_> = named.flatten().collect();
+            if !named.is_empty() || self.subjects.is_empty() {
+                found.push((range.doubt, Some(Identity::Package(range.package.clone()))));
+                subjects.extend(named);
             }
         }
         if self.subjects.is_empty() {
-            found.extend(review.withdrawn_records().map(|it| (false, it.withdrawn_as.clone())));
+            found.extend(review.withdrawn_records().map(|it| (None, it.withdrawn_as.clone())));
         }
-        let (is_incomparable, identity) =
-            found.into_iter().min_by_key(|(is_incomparable, _)| *is_incomparable)?;
-        Some(Match { identity, is_incomparable, subjects })
+        let (doubt, identity) = found.into_iter().min_by_key(|(doubt, _)| *doubt)?;
+        Some(Match { identity, doubt, subjects })
     }
 }

@@ -161,7 +161,7 @@ fn path(ancestors: &Ancestors, parent: Option<usize>) -> Vec<String> {
 /// Everything about a component that the rule uses.
 fn definition(component: &Artifact) -> String {
     let spelling = |alias: &Identity| match alias {
-        Identity::Package(package) => package.url_with_epoch(),
+        Identity::Package(package) => package.qualified_url(),
         other => other.to_string(),
     };
     to_json(&(&component.name, component.key(), component.aliases.iter().map(spelling).collect::<Vec<_>>()))

@@ -15,7 +15,7 @@ use crate::rows::Row;
 use crate::schema::{IDENTITIES, INDEX_STATUS, INDEX_TABLES, OUTLINES, TERMS};
 
 /// It must change with anything that changes a row of the index, such as a parser that finds more aliases.
-const INDEX_FORMAT: i64 = 2;
+const INDEX_FORMAT: i64 = 3;
 /// Beyond this number of components, an update forgets which ones it has written. Writing one again only takes time.
 const MAX_REMEMBERED: usize = 500_000;
 const TERMS_PER_QUERY: usize = 2_000;

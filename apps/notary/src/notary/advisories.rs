@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_client::{Committed, Error as ClientError, PutOptions, Query, Transaction};
 use quorate_core::hash::sha256;
 use quorate_keys::registry::RANGE;
-use quorate_verdict::rule::{AdvisoryRange, Decision, Lifts, StatedRange};
+use quorate_verdict::rule::{AdvisoryRange, Decision, Lifts, Names, SelectionChange, StatedRange};
 use quorate_verdict::{Artifact, Identity, Kind, Package, PackageRange, Record, Status};
 
 use super::handle::{BATCH, Notary};
 use super::histories::PAGE;
 use super::lookup::Lookup;
+use super::names::put_selection;
 use super::replay::transaction_key;
 use super::write::Recorded;
 use crate::error::{AdvisoryError, Error};
@@ -51,11 +52,11 @@ impl<'a> Additions<'a> {
 }
 
 impl Notary {
-    /// The ranges that an advisory has ever had, oldest first. It is empty if the ledger does not know the id.
+    /// The ranges that the advisories with this id or alias have ever had, oldest first. It is empty if the ledger does not know it.
     ///
     /// This reads all ranges of the ledger, because a principal that may not write the advisory's index can add one to any package.
-    pub async fn advisory(&self, id: &str) -> Result<Vec<StatedRange>, Error> {
-        Ok(self.scan_advisory(id).await?.0)
+    pub async fn advisory(&self, name: &str) -> Result<Vec<StatedRange>, Error> {
+        Ok(self.scan_advisories(name, &self.advisories_called(name).await?).await?.0)
     }
 
     /// The ranges of an advisory in the packages that its index names. Unlike [`Notary::advisory`], this takes only a few reads.
@@ -65,7 +66,7 @@ impl Notary {
 
     /// Passes all ranges of the ledger to `each`, a page at a time, including those that are lifted.
     pub async fn ranges(&self, each: impl FnMut(Vec<StatedRange>)) -> Result<(), Error> {
-        self.scan_ranges(None, each).await.map(drop)
+        self.scan_ranges(|_| true, each).await.map(drop)
     }
 
     /// The ranges that name a package, at any version, including those that are lifted.
@@ -76,22 +77,49 @@ impl Notary {
         Ok(ranges)
     }
 
-    /// Lifts all ranges of an advisory, and returns them, or `None` if the ledger does not know the id. If none is in force, it
-    /// writes nothing. It confers no trust, and needs the right to lift.
-    pub async fn withdraw_advisory(&self, id: &str, reason: &str) -> Result<Option<Vec<StatedRange>>, Error> {
-        let (mut ranges, read) = self.scan_advisory(id).await?;
-        if ranges.is_empty() {
+    /// Lifts all ranges of the advisories with this id or alias, and returns them, or `None` if the ledger does not know the name.
+    /// Imports stop following a vulnerability of that name. It confers no trust, and needs the right to lift.
+    ///
+    /// An advisory that also blocks another selected vulnerability is lifted only under its own id: see [`Notice::AdvisoryKept`].
+    pub async fn withdraw_advisory(
+        &self,
+        name: &str,
+        reason: &str,
+    ) -> Result<Option<Vec<StatedRange>>, Error> {
+        let called = self.advisories_called(name).await?;
+        let (mut ranges, read) = self.scan_advisories(name, &called).await?;
+        // Withdrawing one record of a vulnerability must not end the search for its other records.
+        let is_record = ranges.iter().any(|it| it.stated.advisory.eq_ignore_ascii_case(name));
+        let (ended, others): (Vec<_>, Vec<_>) = (self.selected().await?.into_iter())
+            .partition(|it| it.names.has_id(name) || (!is_record && it.names.is_called(name)));
+        if ranges.is_empty() && ended.is_empty() {
             return Ok(None);
         }
         ranges.retain(|it| it.lifted_at.is_none());
-        let Some(last) = ranges.last().map(|it| it.index.get()) else { return Ok(Some(ranges)) };
-        let decision = Decision {
-            advisory: id.to_owned(),
-            lifts: Lifts::Before(read.max(last + 1)),
-            reason: reason.to_owned(),
-            ..Decision::default()
-        };
-        let committed = self.commit_lift(put_decision(Transaction::new(), &decision), id).await?;
+        for names in &called {
+            if let Some(other) = names.also_blocks(name, others.iter())
+                && ranges.extract_if(.., |it| it.stated.advisory == names.id).count() > 0
+            {
+                self.observer
+                    .notice(&Notice::AdvisoryKept { id: names.id.clone(), selected: other.to_owned() });
+            }
+        }
+        if ranges.is_empty() && ended.is_empty() {
+            return Ok(Some(ranges));
+        }
+        let lifts = Lifts::Before(ranges.last().map_or(read, |last| read.max(last.index.get() + 1)));
+        let ids: BTreeSet<_> = ranges.iter().map(|it| it.stated.advisory.clone()).collect();
+        let mut transaction = ids.into_iter().fold(Transaction::new(), |transaction, advisory| {
+            put_decision(
+                transaction,
+                &Decision { advisory, lifts, reason: reason.to_owned(), ..Decision::default() },
+            )
+        });
+        if !ended.is_empty() {
+            let ends = ended.into_iter().map(|it| it.names.id).collect();
+            transaction = put_selection(transaction, &SelectionChange { ends, ..SelectionChange::default() });
+        }
+        let committed = self.commit_lift(transaction, name).await?;
         ranges.iter_mut().for_each(|it| it.lifted_at = Some(committed.index));
         Ok(Some(ranges))
     }
@@ -103,10 +131,11 @@ impl Notary {
         }
     }
 
-    /// The ranges of an advisory, oldest first, and the log size up to which they are complete.
-    async fn scan_advisory(&self, id: &str) -> Result<(Vec<StatedRange>, u64), Error> {
+    /// The ranges of the advisory `id` and of the `others`, oldest first, and the log size up to which they are complete.
+    async fn scan_advisories(&self, id: &str, others: &[Names]) -> Result<(Vec<StatedRange>, u64), Error> {
         let mut ranges = Vec::new();
-        let read = self.scan_ranges(Some(id), |page| ranges.extend(page)).await?;
+        let is_wanted = |it: &str| it == id || others.iter().any(|names| names.id == it);
+        let read = self.scan_ranges(is_wanted, |page| ranges.extend(page)).await?;
         ranges.sort_by_key(|it| it.index);
         Ok((ranges, read))
     }
@@ -114,7 +143,7 @@ impl Notary {
     /// Returns the log size up to which it has passed every range; 0 if reads are not verified.
     async fn scan_ranges(
         &self,
-        id: Option<&str>,
+        is_wanted: impl Fn(&str) -> bool,
         mut each: impl FnMut(Vec<StatedRange>),
     ) -> Result<u64, Error> {
         let query = Query::Prefix(RANGE.prefix().into());
@@ -124,7 +153,7 @@ impl Notary {
             read.get_or_insert(page.checkpoint.as_ref().map_or(0, |it| it.checkpoint().size.get()));
             let mut lookup = Lookup::new(self).quiet();
             let keys = lookup.add_scanned(page).await?;
-            each(lookup.complete(|facts| facts.ranges_of(&keys, id)).await?);
+            each(lookup.complete(|facts| facts.ranges_of(&keys, &is_wanted)).await?);
         }
         Ok(read.unwrap_or(0))
     }
@@ -224,7 +253,7 @@ pub(super) fn range_of(
     };
     let range = match (package.range()?, id) {
         (Some(range), _) => range,
-        (None, Some(_)) => PackageRange::new(&package, package.version())?,
+        (None, Some(_)) => PackageRange::only(&package)?,
         (None, None) => return Ok(None),
     };
     let advisory = id.map_or_else(|| default_id(&range, status), str::to_owned);

@@ -1,8 +1,10 @@
 //! Grants, ends and lists exceptions. The ledger's own expiry ends an exception, so no reader's clock can prolong it.
 
+use std::collections::BTreeSet;
+
 use quorate_client::{Hash, Micros, Precondition, PutOptions, Query, Transaction};
-use quorate_keys::registry::EXCEPTION;
-use quorate_verdict::rule::{Exception, StoredException};
+use quorate_keys::registry::{ADVISORY, EXCEPTION};
+use quorate_verdict::rule::{Exception, Facts, StoredException};
 use quorate_verdict::{Artifact, Kind, Record};
 
 use super::advisories::encode;
@@ -12,57 +14,60 @@ use super::lookup::Lookup;
 use crate::error::{AdvisoryError, Error};
 
 impl Notary {
-    /// Exempts an artifact from an advisory that covers it or one of its components, replacing an earlier exception. It confers no
-    /// trust, and needs the right to lift.
+    /// Exempts an artifact from each advisory with this id or alias that covers it or one of its components, replacing earlier
+    /// exceptions. It confers no trust, and needs the right to lift.
     pub async fn exempt(
         &self,
         artifact: &Artifact,
-        advisory: &str,
+        name: &str,
         expires: Micros,
         reason: &str,
-    ) -> Result<Exception, Error> {
+    ) -> Result<Vec<Exception>, Error> {
         if reason.trim().is_empty() {
             return Err(AdvisoryError::NoReason.into());
         }
         if expires <= quorate_time::clock::now() {
             return Err(AdvisoryError::Expired.into());
         }
-        let key = Exception::key(artifact.sha256, advisory);
-        let keys = [key.to_string()];
         let mut lookup = Lookup::new(self).quiet();
+        let ids = covering(&mut lookup, artifact, name).await?;
+        let keys: Vec<_> = ids.iter().map(|id| Exception::key(artifact.sha256, id).to_string()).collect();
         lookup.complete(|facts| facts.exceptions(&keys)).await?;
-        let reviews = lookup.review(std::slice::from_ref(artifact)).await?;
-        let profiles = lookup.examine(&reviews).await?;
-        let is_covered =
-            profiles.iter().flat_map(|it| it.advisories()).any(|it| it.stated.advisory == advisory);
-        if !is_covered || artifact.kind == Kind::Component {
-            return Err(
-                AdvisoryError::NotCovered { name: artifact.name.clone(), id: advisory.to_owned() }.into()
-            );
+        let mut transaction = Transaction::new();
+        for (id, key) in ids.iter().zip(keys) {
+            let stored =
+                StoredException { advisory: id.clone(), expires: expires.get(), reason: reason.to_owned() };
+            // Without the precondition, a leader could hold back a renewal until the exception has been ended.
+            let revision = lookup.revisions.get(&key).copied();
+            let options = PutOptions::new().content_type(Record::CONTENT_TYPE).expires_at(expires);
+            transaction = transaction
+                .precondition(Precondition::RevisionEquals(key.into(), revision))
+                .put_reserved(Exception::key(artifact.sha256, id), encode(&stored), options);
         }
-        let stored = StoredException {
-            advisory: advisory.to_owned(),
-            expires: expires.get(),
-            reason: reason.to_owned(),
-        };
-        // Without the precondition, a leader could hold back a renewal until the exception has been ended.
-        let revision = lookup.revisions.get(&keys[0]).copied();
-        let options = PutOptions::new().content_type(Record::CONTENT_TYPE).expires_at(expires);
-        let transaction = Transaction::new()
-            .precondition(Precondition::RevisionEquals(keys[0].clone().into(), revision))
-            .put_reserved(key, encode(&stored), options);
-        let index = self.commit_lift(transaction, advisory).await?.index;
-        let StoredException { advisory, reason, .. } = stored;
-        Ok(Exception { artifact: artifact.sha256, advisory, expires, reason, index })
+        let (index, artifact) = (self.commit_lift(transaction, name).await?.index, artifact.sha256);
+        let exception =
+            |advisory| Exception { artifact, advisory, expires, reason: reason.to_owned(), index };
+        Ok(ids.into_iter().map(exception).collect())
     }
 
-    /// Ends an exception before it expires. Returns whether there was one.
-    pub async fn end_exception(&self, artifact: Hash, advisory: &str) -> Result<bool, Error> {
-        let key = Exception::key(artifact, advisory).to_string();
+    /// Ends the exceptions from the advisories with this id or alias before they expire. Returns whether there were any.
+    pub async fn end_exception(&self, artifact: Hash, name: &str) -> Result<bool, Error> {
         // One that is retracted is deleted too, because that retraction may be retracted in turn.
-        let exists = self.ledger.get(&key, self.read_options).await?.value.is_some();
+        let query = Query::Prefix(format!("{}{artifact}/", EXCEPTION.prefix()).into());
+        let mut scan = self.ledger.scan(query, self.read_options).page_size(PAGE);
+        let (mut lookup, mut existing) = (Lookup::new(self).quiet(), Vec::new());
+        while let Some(page) = scan.next_page().await? {
+            existing.extend(lookup.add_scanned(page).await?);
+        }
+        let hashes = existing.iter().filter_map(|key| key.rsplit('/').next());
+        let decisions: Vec<_> = hashes.map(|hash| ADVISORY.key(hash).to_string()).collect();
+        let names = lookup.complete(|facts| facts.names(&decisions)).await?;
+        let ids = names.iter().filter(|it| it.is_called(name)).map(|it| it.id.as_str()).chain([name]);
+        let mut keys: BTreeSet<_> = ids.map(|id| Exception::key(artifact, id).to_string()).collect();
+        keys.retain(|key| existing.contains(key));
+        let exists = !keys.is_empty();
         if exists {
-            self.commit_lift(Transaction::new().delete(key), advisory).await?;
+            self.commit_lift(keys.into_iter().fold(Transaction::new(), Transaction::delete), name).await?;
         }
         Ok(exists)
     }
@@ -79,4 +84,24 @@ impl Notary {
         }
         Ok(exceptions)
     }
+}
+
+/// The ids of the advisories with this name that cover an artifact. There is at least one.
+async fn covering(lookup: &mut Lookup, artifact: &Artifact, name: &str) -> Result<BTreeSet<String>, Error> {
+    let reviews = lookup.review(std::slice::from_ref(artifact)).await?;
+    let profiles = lookup.examine(&reviews).await?;
+    let selected = lookup.complete(Facts::selected).await?;
+    let mut ids = BTreeSet::new();
+    for names in
+        profiles.iter().flat_map(|it| it.advisories()).map(|it| &it.names).filter(|it| it.is_called(name))
+    {
+        if let Some(other) = names.also_blocks(name, selected.iter().filter(|it| !it.names.is_called(name))) {
+            return Err(AdvisoryError::Shared { id: names.id.clone(), selected: other.to_owned() }.into());
+        }
+        ids.insert(names.id.clone());
+    }
+    if ids.is_empty() || artifact.kind == Kind::Component {
+        return Err(AdvisoryError::NotCovered { name: artifact.name.clone(), id: name.to_owned() }.into());
+    }
+    Ok(ids)
 }

@@ -14,6 +14,7 @@ mod inspect;
 mod list;
 mod lookup;
 mod migrate;
+mod names;
 mod notarize;
 mod people;
 mod reapply;

@@ -175,7 +175,7 @@ impl Notary {
             None => Record::new(artifact, status, &claim.signer, &claim.attributes).to_bytes(),
         };
         let mut ranges = Vec::new();
-        for artifact in artifacts.distinct() {
+        for artifact in artifacts.separate() {
             ranges.extend(claim.range_of(artifact, status)?.map(|range| (artifact.clone(), range)));
         }
         let mut artifacts = artifacts.clone();

@@ -9,7 +9,7 @@ use futures::TryStreamExt as _;
 use quorate_client::{LogIndex, LogRecord, Micros, Precondition, PutOptions, Transaction, TransactionRecord};
 use quorate_keys::registry::{
     ADVISORY, ATTESTATION, ATTESTATION_DOCUMENT, EXCEPTION, EXPLICIT_RETRUST, RANGE, RETRACTION_REASON,
-    RETRACTIONS, SBOM, SEAL,
+    RETRACTIONS, SBOM, SEAL, SELECTION,
 };
 use quorate_verdict::rule::{Content, Origin, Repair, Restore, Retraction, Retractions, Slot, Write};
 use quorate_verdict::{Artifact, Record};
@@ -91,7 +91,8 @@ impl RetractionPlan {
                 || [ATTESTATION, ATTESTATION_DOCUMENT, SBOM].iter().any(|it| key.starts_with(it.prefix()))
                 || key == EXPLICIT_RETRUST.prefix();
             // Earlier releases read none of these, and writing a decision again would make it lift later ranges.
-            let is_advisory = [RANGE, ADVISORY, EXCEPTION].iter().any(|it| key.starts_with(it.prefix()));
+            let is_advisory =
+                [RANGE, ADVISORY, EXCEPTION, SELECTION].iter().any(|it| key.starts_with(it.prefix()));
             if !is_repaired && !is_advisory && key != RETRACTIONS.prefix() {
                 continue;
             }

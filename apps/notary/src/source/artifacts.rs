@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::hash::Hash;
-use quorate_verdict::{Artifact, Kind};
+use quorate_verdict::{Artifact, Identity, Kind};
 
 use super::collect::collect;
 use super::digest::{blocking, digest_all};
@@ -56,6 +56,17 @@ impl Artifacts {
     /// One artifact for each key.
     pub fn distinct(&self) -> &[Artifact] {
         &self.distinct
+    }
+
+    /// Like [`Artifacts::distinct`], but ranges for different releases of a distribution are separate, although they share a key.
+    pub fn separate(&self) -> impl Iterator<Item = &Artifact> {
+        let range = |artifact: &Artifact| match artifact.identity() {
+            Identity::Package(package) if artifact.kind == Kind::Package => package.range().ok().flatten(),
+            _ => None,
+        };
+        let mut seen = BTreeSet::new();
+        let ranges = self.all.iter().filter(move |it| range(it).is_some_and(|range| seen.insert(range)));
+        self.distinct.iter().filter(move |it| range(it).is_none()).chain(ranges)
     }
 
     /// What the SBOMs among the sources describe. Only a withdrawal under one of its aliases counts.

@@ -1,5 +1,6 @@
 //! Finds the artifacts that were named: walks directories, lists commits.
 
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,7 +10,7 @@ use quorate_verdict::{Artifact, Identity, Kind, Package, hash_list};
 
 use super::digest::{self, Found};
 use super::exclude::Excludes;
-use super::parse::Source;
+use super::parse::{Source, parse_package};
 #[cfg(feature = "repositories")]
 use super::repository::{RepositoryPlace, Signers};
 use super::unchecked::{Unchecked, uncovered};
@@ -116,6 +117,8 @@ pub struct ParsedSbom {
     /// What the SBOM describes. It needs no record, and its key has none: only its aliases count.
     pub subject: Option<Artifact>,
     pub(crate) notices: Vec<Notice>,
+    /// The lines, if it is a list of package URLs.
+    listed: Vec<String>,
 }
 
 /// Parses an SBOM. `name` identifies the document in errors and notices.
@@ -126,7 +129,7 @@ pub fn parse_sbom(name: impl ToString, bytes: &[u8]) -> Result<ParsedSbom, Error
     let notices = sbom.unnamed.into_iter().map(notice).collect();
     let subject = Artifact::sbom_subject(&name.to_string());
     let subject = Some(Artifact { aliases: sbom.subject, ..subject }).filter(|it| !it.aliases.is_empty());
-    Ok(ParsedSbom { format: sbom.format, components: sbom.components, subject, notices })
+    Ok(ParsedSbom { format: sbom.format, components: sbom.components, subject, notices, listed: sbom.listed })
 }
 
 impl Collected {
@@ -186,15 +189,31 @@ impl Collected {
     }
 
     fn components(&mut self, path: &Path) -> Result<(), Error> {
-        let ParsedSbom { components, subject, notices, .. } = parse_sbom(path.display(), &read_list(path)?)?;
+        let ParsedSbom { components, subject, notices, listed, .. } =
+            parse_sbom(path.display(), &read_list(path)?)?;
         self.subjects.extend(subject);
         self.warnings.extend(notices);
         if components.is_empty() {
             return Err(SourceError::EmptySbom(path.to_owned()).into());
         }
-        self.found.extend(components.into_iter().map(Found::Ready));
+        self.found.extend(with_listed_ranges(components, &listed)?.into_iter().map(Found::Ready));
         Ok(())
     }
+}
+
+/// A line of a list that does not name one version means what it would as an argument.
+fn with_listed_ranges(mut components: Vec<Artifact>, lines: &[String]) -> Result<Vec<Artifact>, Error> {
+    let (mut replaced, mut typed) = (BTreeSet::new(), Vec::new());
+    for line in lines {
+        let package = parse_package(line)?;
+        if package.version().is_empty() || package.range().is_ok_and(|range| range.is_some()) {
+            replaced.extend(Package::parse(line).map(|listed| listed.key()));
+            typed.push(Artifact::from_package(package, Kind::Package));
+        }
+    }
+    components.retain(|component| !replaced.contains(&component.sha256));
+    components.extend(typed);
+    Ok(components)
 }
 
 /// Everything below a directory. A list instead of recursion: whoever made it chose its depth.

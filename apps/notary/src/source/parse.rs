@@ -92,9 +92,7 @@ impl Source {
 
     fn parse_other(text: &str) -> Result<Self, Error> {
         if text.starts_with("pkg:") && !Path::new(text).exists() {
-            let package = Package::parse_with_range(text)
-                .map_err(|problem| SourceError::InvalidRange { text: text.to_owned(), problem })?
-                .ok_or_else(|| SourceError::InvalidPackage(text.to_owned()))?;
+            let package = parse_package(text)?;
             return Ok(match package.source_in_argument(text) {
                 Some(source) => Self::BuiltPackage { package, source },
                 None => Self::Package(package),
@@ -180,6 +178,13 @@ fn split_revision(text: &str) -> (&str, &str) {
 /// repository, does not: HEAD is not a commit of that copy.
 fn is_repository(path: &Path) -> bool {
     path.is_dir() && git::place_in_repository(path).is_ok_and(|place| !place.contains('@'))
+}
+
+/// Reads a package URL with a version, a range or neither.
+pub(super) fn parse_package(text: &str) -> Result<Package, SourceError> {
+    Package::parse_with_range(text)
+        .map_err(|problem| SourceError::InvalidRange { text: text.to_owned(), problem })?
+        .ok_or_else(|| SourceError::InvalidPackage(text.to_owned()))
 }
 
 /// Whether a revision is a range. Two dots in a text that is searched for (`:/wip..`, `HEAD^{/wip..}`) make none.

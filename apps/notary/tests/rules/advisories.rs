@@ -120,7 +120,7 @@ async fn an_exception_reaches_neither_another_artifact_nor_a_component_that_clai
     let unrelated = fixture.notary.exempt(exempt, "OTHER-1", tomorrow(), "not reachable").await;
     assert!(matches!(unrelated, Err(Error::Advisory(AdvisoryError::NotCovered { .. }))));
     let exception = fixture.notary.exempt(exempt, &id, tomorrow(), "not reachable").await.unwrap();
-    assert_eq!(fixture.notary.exceptions().await.unwrap(), [exception]);
+    assert_eq!(fixture.notary.exceptions().await.unwrap(), exception);
     assert_eq!(concerns().await, [0, 1]);
 
     assert!(fixture.notary.end_exception(exempt.sha256, &id).await.unwrap());

@@ -64,19 +64,15 @@ impl Interval {
             .is_some_and(|(lower, upper)| lower.compare(upper).is_ge())
     }
 
-    /// Whether `version` is in the interval under any reading of the epochs that it or the bounds omit.
+    /// Whether `version` is in the interval if it has `epoch`. Bounds without an epoch are tried with 0 and with that one.
     ///
     /// Both bounds are read in the same way. Otherwise `>=2|<3` would contain `1:1`, which is above `0:2` and below `1:3`.
-    pub(crate) fn contains(&self, version: &Version) -> bool {
-        let is_between = |epoch, assumed| {
+    pub(crate) fn contains(&self, version: &Version, epoch: u64) -> bool {
+        let is_between = |assumed| {
             self.lower.as_ref().is_none_or(|cut| cut.precedes(version, epoch, assumed))
                 && self.upper.as_ref().is_none_or(|cut| !cut.precedes(version, epoch, assumed))
         };
-        let is_inside = |epoch| is_between(epoch, 0) || (epoch != 0 && is_between(epoch, epoch));
-        match version.epoch {
-            Some(epoch) => is_inside(epoch),
-            None => is_inside(0) || self.cuts().filter_map(|cut| cut.version.epoch).any(is_inside),
-        }
+        is_between(0) || (epoch != 0 && is_between(epoch))
     }
 
     pub(crate) fn intersection(&self, other: &Self) -> Self {

@@ -4,11 +4,12 @@
 //! (<https://github.com/package-url/vers-spec>) that holds its whole meaning. A version that cannot be compared is never outside
 //! a range. `docs/version-ranges.md` describes the syntax and the rules.
 //!
-//! An `ecosystem` is the type of a package URL. The order is known for `npm`, `cargo`, `golang`, `pypi`, `maven`, `deb`, `rpm` and
-//! `apk`. Other ecosystems have lists of versions, `*`, and intervals in the order of SemVer.
+//! An `ecosystem` is the type of a package URL. One whose order is not known has lists of versions, `*`, and intervals in the order
+//! of SemVer.
 
 #![deny(missing_docs)]
 
+mod coverage;
 mod error;
 mod interval;
 mod order;
@@ -17,7 +18,8 @@ mod shorthand;
 mod typed;
 mod vers;
 
+pub use coverage::{Coverage, Doubt};
 pub use error::RangeError;
-pub use order::compare;
-pub use range::{Coverage, Range};
+pub use order::{compare, is_same, order_of};
+pub use range::Range;
 pub use typed::is_range;

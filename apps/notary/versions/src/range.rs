@@ -1,11 +1,13 @@
 //! A range of versions, which is kept as its `vers` string and evaluated on demand.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::ops::Bound;
 
+use crate::coverage::{Coverage, Doubt};
 use crate::error::{RangeError, excerpt};
 use crate::interval::{Cut, Interval, sorted};
-use crate::order::{Scheme, Version};
+use crate::order::{Scheme, Version, order_of};
 use crate::typed::{self, has_vers_scheme, is_range};
 use crate::vers;
 
@@ -15,24 +17,6 @@ const MAX_BYTES: usize = 1 << 20;
 /// Other types that `vers` strings use for an ecosystem.
 const SYNONYMS: [(&str, &str); 5] =
     [("alpine", "apk"), ("debian", "deb"), ("docker", "oci"), ("go", "golang"), ("rubygems", "gem")];
-
-/// Whether a range covers a version.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Coverage {
-    /// The version is not in the range.
-    Outside,
-    /// The version is in the range.
-    Inside,
-    /// The version is missing or invalid, so it may be in the range.
-    Incomparable,
-}
-
-impl Coverage {
-    /// Whether the version must be treated as part of the range.
-    pub fn is_covered(self) -> bool {
-        self != Self::Outside
-    }
-}
 
 /// A valid range of versions. Two ranges are equal if their `vers` strings are.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -85,7 +69,8 @@ impl Range {
         {
             Self::new(ecosystem, constraints)
         } else if is("semver") {
-            Self::new(semver_kind(ecosystem), constraints)
+            // The bounds of a stored range may ascend only in the order of SemVer itself.
+            Self::new(order_of(ecosystem, true), constraints).or_else(|_| Self::new("semver", constraints))
         } else {
             Err(RangeError::OtherEcosystem(excerpt(ecosystem)))
         }
@@ -109,7 +94,7 @@ impl Range {
             }
             _ => {}
         }
-        let kind = if semver { semver_kind(ecosystem) } else { ecosystem };
+        let kind = order_of(ecosystem, semver);
         let scheme = Scheme::of(kind).ok_or_else(|| RangeError::Unordered(excerpt(kind)))?;
         let cut = |bound: Bound<&str>, is_upper: bool| {
             let (Bound::Included(text) | Bound::Excluded(text)) = bound else { return Ok(None) };
@@ -196,31 +181,65 @@ impl Range {
         vers::singles(constraints).flat_map(spellings).flatten().map(vers::decode)
     }
 
-    /// Whether the range covers `version`, which is empty if it is not known.
+    /// Every version that the range mentions, whether as a bound or in a list.
+    pub fn mentioned(&self) -> impl Iterator<Item = Cow<'_, str>> {
+        vers::constraints(self.parts().1).map(|(_, version)| vers::decode(version))
+    }
+
+    /// Whether the range covers `version`, which is empty if it is not known. A missing epoch is 0, unless a tool has dropped it.
     pub fn coverage(&self, version: &str) -> Coverage {
+        self.coverage_with(version, Some(0))
+    }
+
+    /// Like [`Range::coverage`], for a version whose epoch is not recorded anywhere. It is taken to be that of the range.
+    pub fn coverage_without_epoch(&self, version: &str) -> Coverage {
+        self.coverage_with(version, None)
+    }
+
+    fn coverage_with(&self, text: &str, usual_epoch: Option<u64>) -> Coverage {
+        const UNKNOWN: Coverage = Coverage::Doubtful(Doubt::Version);
         let (kind, constraints) = self.parts();
-        if constraints == "*" || self.listed().any(|listed| listed == version) {
+        if constraints == "*" || self.listed().any(|listed| listed == text) {
             return Coverage::Inside;
         }
-        let Some(scheme) = Scheme::of(kind) else {
-            return if version.is_empty() { Coverage::Incomparable } else { Coverage::Outside };
+        let (Some(scheme), false) = (Scheme::of(kind), text.is_empty()) else {
+            return if text.is_empty() { UNKNOWN } else { Coverage::Outside };
         };
-        let version = scheme.parse(version).filter(|version| !is_requirement(scheme, version));
-        let (Some(version), Ok(intervals)) = (version, vers::read(kind, constraints)) else {
-            return Coverage::Incomparable;
-        };
+        let Ok(mut intervals) = vers::read(kind, constraints) else { return UNKNOWN };
         let singles = vers::singles(constraints).filter_map(|text| scheme.parse(&vers::decode(text)));
-        let mut coverage = Coverage::Outside;
-        for interval in intervals.into_iter().chain(singles.map(Interval::only)) {
-            if interval.contains(&version) {
-                return Coverage::Inside;
-            }
-            if interval.cuts().any(|cut| is_undecided(scheme, &version, &cut.version)) {
-                coverage = Coverage::Incomparable;
-            }
+        intervals.extend(singles.map(Interval::only));
+        let Some(version) = scheme.parse(text).filter(|version| !is_requirement(scheme, version)) else {
+            // Neither side has a valid version, as with commit ids, so they can only be equal or different.
+            return if intervals.is_empty() { Coverage::Outside } else { UNKNOWN };
+        };
+        let bounds = || intervals.iter().flat_map(Interval::cuts).map(|cut| &cut.version);
+        let mut epochs = BTreeSet::from_iter(version.epoch);
+        if epochs.is_empty() {
+            epochs.extend(bounds().filter_map(|bound| bound.epoch).chain(usual_epoch));
         }
-        coverage
+        epochs.extend(epochs.is_empty().then_some(0));
+        let is_inside = |epoch: &u64| intervals.iter().any(|interval| interval.contains(&version, *epoch));
+        let is_moving = scheme == Scheme::Tag && bounds().any(|bound| is_in_series(&version, bound));
+        if is_moving {
+            UNKNOWN
+        } else if epochs.iter().all(is_inside) {
+            Coverage::Inside
+        } else if epochs.iter().any(is_inside) {
+            Coverage::Doubtful(Doubt::Epoch)
+        } else if bounds().any(|bound| is_undecided(scheme, &version, bound)) {
+            UNKNOWN
+        } else {
+            Coverage::Outside
+        }
     }
+}
+
+/// Whether `tag` is a partial version such as `v4`, which moves through its series, and `bound` lies after the start of that.
+fn is_in_series(tag: &Version, bound: &Version) -> bool {
+    let [series, bound_text] = [tag, bound].map(|it| it.text.trim_start_matches(['v', 'V']));
+    series.split('.').count() < 3
+        && bound_text.strip_prefix(series).is_some_and(|rest| rest.starts_with('.'))
+        && bound.compare(tag).is_gt()
 }
 
 fn check_length(text: &str) -> Result<(), RangeError> {
@@ -233,11 +252,6 @@ fn check_length(text: &str) -> Result<(), RangeError> {
 
 fn is_ordered(ecosystem: &str, version: &str) -> bool {
     Scheme::of(ecosystem).and_then(|scheme| scheme.parse(version)).is_some()
-}
-
-/// The type of a `vers` string that is ordered by SemVer.
-fn semver_kind(ecosystem: &str) -> &str {
-    if Scheme::of(ecosystem).is_some_and(Scheme::is_semver) { ecosystem } else { "semver" }
 }
 
 /// Spells a version so that it does not stand for all its revisions.

@@ -23,7 +23,7 @@ impl<'a> Release<'a> {
             (Scheme::Deb | Scheme::Rpm | Scheme::Pypi, Some(end)) => text.split_at(end + 1),
             (Scheme::Go, _) if let Some(rest) = text.strip_prefix("go") => ("", rest),
             (Scheme::Go, _) if let Some(rest) = text.strip_prefix('v') => ("v", rest),
-            (Scheme::Maven | Scheme::Deb | Scheme::Rpm | Scheme::Apk, _) => ("", text),
+            (Scheme::Maven | Scheme::Opam | Scheme::Deb | Scheme::Rpm | Scheme::Apk, _) => ("", text),
             _ => ("", text.strip_prefix(['v', 'V']).unwrap_or(text)),
         };
         let end = rest.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rest.len());
@@ -41,7 +41,7 @@ impl<'a> Release<'a> {
         match self.scheme {
             // `1.x` is a valid version in these ecosystems. Gradle writes `1.+`.
             Scheme::Maven => matches!(component, "*" | "+"),
-            Scheme::Deb | Scheme::Rpm => component == "*",
+            Scheme::Tag | Scheme::Gem | Scheme::Opam | Scheme::Deb | Scheme::Rpm => component == "*",
             _ => matches!(component, "*" | "x" | "X"),
         }
     }
@@ -53,14 +53,7 @@ impl<'a> Release<'a> {
 
     /// The place before the release `numbers` and its prereleases.
     fn floor(&self, numbers: &[&str]) -> Result<Cut, RangeError> {
-        let earliest = match self.scheme {
-            Scheme::Npm | Scheme::Cargo | Scheme::Go | Scheme::Semver => "-0",
-            Scheme::Pypi => ".dev0",
-            Scheme::Maven => "-alpha",
-            Scheme::Deb | Scheme::Rpm => "~",
-            Scheme::Apk => "_alpha",
-        };
-        self.version(numbers, earliest).map(Cut::before)
+        self.version(numbers, self.scheme.earliest()).map(Cut::before)
     }
 
     /// The place after all versions that begin with the first `length` numbers.
@@ -128,6 +121,7 @@ pub(crate) fn interval(scheme: Scheme, comparator: &str, text: &str) -> Result<I
                 .position(|number| !number.trim_matches('0').is_empty())
                 .map_or(length, |it| it + 1),
         ),
+        "~" if scheme == Scheme::Composer => until(length.saturating_sub(1).max(1)),
         "~" => until(length.min(2)),
         "~=" | "~>" => until(length.saturating_sub(1)),
         _ => Err(RangeError::UnknownComparator(excerpt(comparator))),

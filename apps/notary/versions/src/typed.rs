@@ -103,10 +103,12 @@ pub(crate) fn intervals(scheme: Scheme, text: &str) -> Result<Vec<Interval>, Ran
     for alternative in text.split("||").map(str::trim) {
         if !alternative.starts_with(['[', ']', '(']) {
             all.extend(combine(scheme, &terms(alternative)?)?);
-        } else if scheme == Scheme::Maven {
-            all.extend(brackets(alternative)?);
+        } else if matches!(scheme, Scheme::Maven | Scheme::Nuget) {
+            all.extend(brackets(scheme, alternative)?);
         } else {
-            return Err(RangeError::Ambiguous("brackets are for Maven, so write bounds as in '>=2.0,<2.15'"));
+            return Err(RangeError::Ambiguous(
+                "brackets are for Maven and NuGet, so write bounds as in '>=2.0,<2.15'",
+            ));
         }
     }
     Interval::union(scheme, all)
@@ -139,10 +141,10 @@ fn combine(scheme: Scheme, terms: &[Term]) -> Result<Vec<Interval>, RangeError> 
     if remaining.is_empty() { Err(RangeError::Empty) } else { Ok(remaining) }
 }
 
-/// Maven's `[1.0]`, `[1.0,2.0)` and `(,1.0],[1.2,)`.
-fn brackets(text: &str) -> Result<Vec<Interval>, RangeError> {
+/// The notation of Maven and NuGet: `[1.0]`, `[1.0,2.0)` and `(,1.0],[1.2,)`.
+fn brackets(scheme: Scheme, text: &str) -> Result<Vec<Interval>, RangeError> {
     const FORM: RangeError =
-        RangeError::Ambiguous("write a Maven range as in '[2.0,2.15)', '(,2.15]' or '[2.0]'");
+        RangeError::Ambiguous("write a range in brackets as in '[2.0,2.15)', '(,2.15]' or '[2.0]'");
     let mut intervals = Vec::new();
     for (number, part) in text.split_inclusive([']', ')']).map(str::trim).enumerate() {
         let part = if number == 0 { part } else { part.strip_prefix(',').ok_or(FORM)?.trim_start() };
@@ -159,7 +161,7 @@ fn brackets(text: &str) -> Result<Vec<Interval>, RangeError> {
         if terms.is_empty() {
             return Err(RangeError::Incomplete);
         }
-        intervals.extend(combine(Scheme::Maven, &terms)?);
+        intervals.extend(combine(scheme, &terms)?);
     }
     Ok(intervals)
 }

@@ -21,7 +21,7 @@ const RESERVED: &AsciiSet =
     &CONTROLS.add(b' ').add(b'<').add(b'>').add(b'=').add(b'!').add(b'*').add(b'|').add(b'%');
 
 /// Each comparator, which is `=` for a single version, with its encoded version.
-fn constraints(text: &str) -> impl Iterator<Item = (&str, &str)> {
+pub(crate) fn constraints(text: &str) -> impl Iterator<Item = (&str, &str)> {
     text.split('|').map(|constraint| {
         let split = |comparator: &&'static str| Some((*comparator, constraint.strip_prefix(comparator)?));
         COMPARATORS.iter().find_map(split).unwrap_or(("=", constraint))

@@ -98,8 +98,7 @@ async fn selected_releases_are_remembered() {
     };
     let blocked = async || it.blocked("deb/debian/x", "11.1 12.1 13.1").await;
     assert_eq!(it.import_named(&feed(1), &["CVE-1"], &["Debian:9"]).await.missing, ["CVE-1"]);
-    let all = it.import_named(&feed(1), &["CVE-1"], &[]).await;
-    assert!(all.warnings.first[0].message.contains("--ecosystem"), "{all:?}");
+    it.import_named(&feed(1), &["CVE-1"], &[]).await;
     assert_eq!(blocked().await, "11.1 12.1 13.1");
     for (day, ids, ecosystems, expected) in [
         (2, &[][..], &["Debian:11"][..], "11.1 12.1 13.1"),
@@ -160,4 +159,44 @@ async fn a_record_that_is_partly_understood_adds_and_never_lifts() {
         assert!(it.import(std::slice::from_ref(&flawed)).await.problems.count > 0, "{flawed}");
         assert_eq!(it.blocked("npm/a", VERSIONS).await, "1.0.0 3.0.0", "{flawed}");
     }
+}
+
+#[tokio::test]
+async fn a_vulnerability_is_known_and_followed_by_all_its_names() {
+    let it = Fixture::new().await;
+    let about = |id, ecosystem, field, names: &[&str]| {
+        with(record(id, 1, &[entry(ecosystem, &id.to_lowercase(), "introduced=0")]), field, json!(names))
+    };
+    let feed = [
+        about("ALSA-1", "AlmaLinux:9", "related", &["CVE-1", "CVE-2"]),
+        about("GHSA-1", "npm", "aliases", &["CVE-1"]),
+        about("GHSA-2", "npm", "related", &["CVE-1"]),
+        about("GHSA-3", "npm", "aliases", &["CVE-1"]),
+    ];
+    let in_force = async |name| {
+        let ranges = it.notary.advisory(name).await.unwrap().into_iter().filter(|it| it.lifted_at.is_none());
+        Vec::from_iter(ranges.map(|it| it.stated.advisory).collect::<std::collections::BTreeSet<_>>())
+    };
+    it.import_named(&feed[..3], &["GHSA-1"], &[]).await;
+    assert_eq!(in_force("cve-1").await, ["ALSA-1", "GHSA-1"]);
+    it.import(&feed).await;
+    assert_eq!(in_force("GHSA-1").await, ["ALSA-1", "GHSA-1", "GHSA-3"]);
+    assert_eq!(it.import(&feed).await.transactions, 0);
+
+    // The distribution's advisory also fixes a second selected vulnerability, so neither name alone lifts it.
+    it.import_named(&feed, &["CVE-2"], &[]).await;
+    let artifact = |url| quorate_notary::Artifact::from_url(url).unwrap();
+    let far = quorate_core::position::Micros::new(4_000_000_000_000_000);
+    let shared = it.notary.exempt(&artifact("pkg:rpm/alma/alsa-1@1-1"), "CVE-1", far, "r").await;
+    assert!(shared.unwrap_err().to_string().contains("also blocks CVE-2"));
+    let exempt = artifact("pkg:npm/ghsa-3@1.0.0");
+    it.notary.exempt(&exempt, "CVE-1", far, "r").await.unwrap();
+    assert_eq!(it.blocked("npm/ghsa-3", "1.0.0 2.0.0").await, "2.0.0");
+    assert!(it.notary.end_exception(exempt.sha256, "CVE-1").await.unwrap());
+    assert_eq!(it.blocked("npm/ghsa-3", "1.0.0").await, "1.0.0");
+
+    it.notary.withdraw_advisory("CVE-1", "not reachable").await.unwrap();
+    assert_eq!(in_force("CVE-1").await, ["ALSA-1"]);
+    let later = it.import(&[about("GHSA-4", "npm", "aliases", &["CVE-1"])]).await;
+    assert_eq!(later.skipped_vulnerabilities, 1);
 }

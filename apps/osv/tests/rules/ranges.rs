@@ -68,22 +68,68 @@ async fn listed_versions_count_and_unordered_malware_blocks() {
         entry
     };
     let git = typed("GIT", entry("npm", "a", "introduced=0 fixed=0123abc"));
-    let gem = entry("RubyGems", "a", "introduced=0 fixed=2.0.0");
+    let mut beside = entry("npm", "a", "introduced=0 fixed=2.0.0");
+    beside["ranges"].as_array_mut().unwrap().push(git["ranges"][0].clone());
+    let conan = entry("ConanCenter", "a", "introduced=0 fixed=2.0.0");
     for (id, entry, package, blocked, problems, warnings) in [
         ("MAL-1", listed(entry("npm", "a", "introduced=0 fixed=2.0.0")), "npm/a", "1.0.0 3.0.0", 0, 0),
         ("MAL-1", listed(git.clone()), "npm/a", three, 0, 0),
         ("MAL-1", entry("npm", "a", "introduced=1.0.0 fixed=1.0.0"), "npm/a", "", 1, 0),
+        ("MAL-1", beside, "npm/a", "1.0.0", 0, 0),
         ("MAL-1", git, "npm/a", all, 0, 1),
         ("MAL-1", entry("npm", "a", "introduced=0 fixed=soon"), "npm/a", all, 1, 0),
-        ("MAL-1", typed("SEMVER", gem.clone()), "gem/a", "1.0.0", 0, 0),
-        ("MAL-1", listed(gem.clone()), "gem/a", three, 0, 1),
-        ("MAL-1", listed(entry("RubyGems", "a", "introduced=3.0.0")), "gem/a", all, 0, 1),
-        ("MAL-1", gem.clone(), "gem/a", all, 0, 1),
-        ("GHSA-1", gem, "gem/a", "", 1, 0),
+        ("MAL-1", typed("SEMVER", conan.clone()), "conan/a", "1.0.0", 0, 0),
+        ("MAL-1", listed(conan.clone()), "conan/a", three, 0, 1),
+        ("MAL-1", listed(entry("ConanCenter", "a", "introduced=3.0.0")), "conan/a", all, 0, 1),
+        ("MAL-1", conan.clone(), "conan/a", all, 0, 1),
+        ("GHSA-1", conan, "conan/a", "", 1, 0),
     ] {
         let it = Fixture::new().await;
         let report = it.import_named(&[record(id, 1, std::slice::from_ref(&entry))], &[id], &[]).await;
         let found = (it.blocked(package, all).await, report.problems.count, report.warnings.count);
         assert_eq!(found, (blocked.to_owned(), problems, warnings), "{entry}");
     }
+}
+
+#[tokio::test]
+async fn a_range_belongs_to_its_release_and_stream() {
+    let it = Fixture::new().await;
+    let modular =
+        |build| entry("AlmaLinux:9", "node", &format!("introduced=0 fixed=20-1.module_el9+{build}"));
+    let entries = [
+        entry("Ubuntu:Pro:22.04:LTS", "a", "introduced=0 fixed=2"),
+        entry("Ubuntu:Pro:FIPS-updates:22.04:LTS", "a", "introduced=0 fixed=3+Fips1"),
+        entry("Ubuntu:24.04:LTS", "a", "introduced=0 fixed=4"),
+        entry("SUSE:Linux Enterprise Module for Python 3 15 SP5", "a", "introduced=0"),
+        entry("Red Hat:openshift:4.15::el9", "a", "introduced=0"),
+        modular(5),
+        modular(7),
+    ];
+    let feed = [with(record("A-1", 1, &entries), "summary", json!("Important: node:20 security update"))];
+    let report =
+        it.import_named(&feed, &["A-1"], &["Ubuntu:22.04", "SUSE", "Red Hat:9", "AlmaLinux:9"]).await;
+    assert_eq!((report.problems.first, report.warnings.first), (vec![], vec![]));
+    for (package, blocked, passes) in [
+        ("deb/ubuntu/a", "1?distro=jammy 2+Fips1?distro=jammy 1", "2?distro=jammy 1?distro=noble"),
+        ("rpm/sles/a", "1-1?distro=sles-15.5", "1-1?distro=sles-15.4"),
+        ("rpm/rhel/a", "1-1.el9", "1-1.el8"),
+        (
+            "rpm/alma/node",
+            "20-1.module_el9+4?rpmmod=node:20",
+            "20-1.module_el9+5 18-1.module_el9?rpmmod=node:18 16-1.el9",
+        ),
+    ] {
+        assert_eq!(it.blocked(package, &format!("{blocked} {passes}")).await, blocked);
+    }
+    assert_eq!(it.import_named(&feed, &["A-1"], &["Ubuntu:2204", "SUSE"]).await.warnings.count, 1);
+    assert_eq!(quorate_osv::check_ecosystem("pip"), Err("OSV calls this ecosystem PyPI".to_owned()));
+}
+
+#[tokio::test]
+async fn the_pages_of_a_response_must_be_complete() {
+    let it = Fixture::new().await;
+    let page =
+        json!({"vulns": [record("MAL-1", 1, &[entry("npm", "a", "introduced=0")])], "next_page_token": "a"});
+    assert_eq!(it.import(std::slice::from_ref(&page)).await.problems.count, 1);
+    assert_eq!(it.import(&[page, json!({})]).await.problems.count, 0);
 }

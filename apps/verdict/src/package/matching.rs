@@ -2,7 +2,8 @@
 
 use quorate_core::hash::Hash;
 
-use super::name::{Name, fold};
+use super::name::{Major, Name, fold};
+use super::source::without_epoch;
 use super::url::Package;
 use super::version::{Version, is_hex, is_repository};
 
@@ -11,29 +12,48 @@ impl Package {
     ///
     /// Its hash is a ledger key, so the result is a frozen format. It depends only on the `Display` spelling.
     pub fn index_name(&self) -> String {
-        self.normalized().0.index()
+        self.normalized(|name, _| name.index())
     }
 
     /// Equal for any two URLs that can match. It tells apart the many scoped packages with one index name, such as `@*/core`.
     pub(crate) fn scope(&self) -> String {
-        self.normalized().0.scope()
+        self.normalized(|name, _| name.scope())
     }
 
     /// Whether an untrust of `untrusted` applies to this package.
     ///
-    /// The relation is reflexive but not symmetric: a URL without a subpath covers every subpath. An epoch or a distribution
-    /// that only one of the URLs states does not distinguish them.
+    /// The relation is reflexive but not symmetric. An untrust is often copied from an SBOM, so it covers every package that a
+    /// scanner could have meant by that URL. An epoch or a distribution that only one of the URLs states does not distinguish them.
     pub fn matches(&self, untrusted: &Self) -> bool {
-        let ((name, version), (untrusted_name, untrusted_version)) =
-            (self.normalized(), untrusted.normalized());
-        name.index() == untrusted_name.index()
-            && name.is_covered_by(&untrusted_name, version.major())
-            && version.matches(&untrusted_version)
+        self.normalized(|name, version| {
+            untrusted.normalized(|named, named_version| {
+                let major = Major { suffix: &version.major_suffix(), is_implied: true };
+                name.coverage(&named.as_scanners_write_it(), major).is_covered()
+                    && version.matches(name.ecosystem.kind, &named_version)
+            })
+        })
     }
 
     /// Whether an untrust of `other` would apply to this package if both had the same version.
     pub fn matches_any_version(&self, other: &Self) -> bool {
-        self.matches(&Self { version: self.version.clone(), epoch: self.epoch, ..other.clone() })
+        self.matches(&Self {
+            version: self.version.clone(),
+            qualifiers: self.qualifiers.clone(),
+            ..other.clone()
+        })
+    }
+
+    /// Whether `stored` is what remains of this package after a ledger has dropped its qualifiers.
+    pub(crate) fn is_stored_as(&self, stored: &Self) -> bool {
+        // Records of 0.3.0 give a source RPM the epoch of its binary package.
+        let version =
+            if self.qualifiers.lacks_epoch { without_epoch(&stored.version) } else { &stored.version };
+        (&self.path, &self.subpath) == (&stored.path, &stored.subpath) && self.version == version
+    }
+
+    /// Whether this is `other` with the qualifier `epoch`, which `other` lacks.
+    pub(crate) fn adds_epoch_to(&self, other: &Self) -> bool {
+        self.qualifiers.epoch.is_some() && other.qualifiers.epoch.is_none() && self.is_stored_as(other)
     }
 
     /// The digest of the image, if this is a `pkg:oci` or `pkg:docker` URL whose version is `sha256:HEX`.
@@ -51,7 +71,7 @@ impl Package {
         (is_id && self.path.split_once('/').is_some_and(is_git)).then_some(&self.version)
     }
 
-    fn normalized(&self) -> (Name, Version) {
+    pub(super) fn normalized<T>(&self, with: impl FnOnce(Name<'_>, Version) -> T) -> T {
         // Records hold only the spelling. A name that ends with a slash is parsed differently from it, so it is the reference.
         let reparsed = self.path.ends_with('/').then(|| Self::parse(&self.to_string())).flatten();
         let Self { path, version, subpath, .. } = reparsed.as_ref().unwrap_or(self);
@@ -59,9 +79,9 @@ impl Package {
             Some((path, tail)) if version.is_empty() && !tail.contains('/') => (path, tail),
             _ => (path.as_str(), version.as_str()),
         };
-        let name = Name::new(path, subpath);
-        let version = Version::new(&name.ecosystem, version, self.epoch);
-        (name, version)
+        let name = Name::new(path, subpath, self.qualifiers.is_module);
+        let version = Version::new(name.ecosystem.kind, version, self.qualifiers.epoch);
+        with(name, version)
     }
 }
 
@@ -104,7 +124,7 @@ mod tests {
         pypi/a-b@1.0rc1 pypi/a-b@1.0.0-RC.1 pypi/a-b@1c01 pypi/a-b@1.0.preview1
         pypi/a-b@1.0.post1 pypi/a-b@1.0-1 pypi/a-b@1.0rev1
         pypi/a-b@1.0a0.dev0 pypi/a-b@1.0-alpha.dev
-        pypi/a-b@1.0+x.1 pypi/a-b@1.0%2BX-01
+        pypi/a-b@1.1+x.1 pypi/a-b@1.1%2BX-01
         pypi/a-b@1.0.1
         pypi/a-b@10
         pypi/ab@1.0
@@ -114,7 +134,7 @@ mod tests {
         gem/a@1.15.0 gem/a@1.15.0-x86_64-linux gem/a@1.15?platform=java
         gem/a@1.15.0-rc1
         composer/a/b@v1.2.0 composer/A/B@1.2.0.0
-        maven/org.a/b@1.0 maven/org.a:b@1.0 gradle/org.a/b@1.0 maven/b/b@1.0 maven/b@1.0
+        maven/org.a/b@1.0 maven/org.a:b@1.0 gradle/org.a/b@1.0.0 maven/b@1.0
         maven/org.a/c@1.0
         maven/org.z/c@1.0
         cocoapods/A@1.0#B+c cocoapods/A%2FB%2Bc@1.0
@@ -151,11 +171,14 @@ mod tests {
     }
 
     #[test]
-    fn an_untrust_covers_subpaths_but_no_other_version() {
+    fn an_untrust_covers_parts_builds_and_what_a_scanner_may_have_meant() {
         for (whole, part) in [
             ("golang/a.org@v1.0.0", "golang/a.org@v1.0.0#b/c"),
             ("golang/github.com/a/b/c/v2@v2.0.0", "golang/github.com/a/b@v2.0.0#c/v2/d"),
             ("cocoapods/A@1", "cocoapods/A%2FB@1"),
+            ("pypi/a@2.1.0", "pypi/a@2.1.0+cpu"),
+            ("bitnami/a@16.4.0", "bitnami/a@16.4.0-3"),
+            ("maven/b/b@1", "maven/org.a/b@1"),
         ] {
             assert!(package(part).matches(&package(whole)), "{part}");
             assert!(!package(whole).matches(&package(part)), "{whole}");

@@ -4,12 +4,16 @@
 //! Tools spell the same package differently, so an untrust also applies to every spelling that [`Package::matches`] accepts.
 //! Two URLs that match always have the same [`Package::index_name`].
 
+mod ecosystem;
 mod matching;
 mod name;
+mod qualifiers;
 mod range;
+mod release;
 mod source;
+mod stream;
 mod url;
 mod version;
 
-pub use range::{Coverage, PackageRange, RangeError};
+pub use range::{Coverage, Doubt, PackageRange, RangeError};
 pub use url::Package;

@@ -1,25 +1,28 @@
 //! A package together with a range of its versions. `quorate-versions` implements the syntax in `docs/version-ranges.md`.
 //!
-//! Contract: the package's spelling and the `vers` string are stored, and they hold the whole meaning. A version that cannot be
-//! compared is never outside a range.
+//! Contract: the package's URL and the `vers` string are stored, and they hold the whole meaning. The range's side is exact. If too
+//! little is known about a package, it is never outside.
 
 use std::cmp::Ordering;
 use std::fmt;
 use std::ops::Bound;
 
 use percent_encoding::percent_decode_str;
-pub use quorate_versions::{Coverage, RangeError};
-use quorate_versions::{Range, compare, is_range};
+pub use quorate_versions::{Coverage, Doubt, RangeError};
+use quorate_versions::{Range, compare, is_range, order_of};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use super::name::ecosystem;
+use super::name::Major;
+use super::qualifiers::Qualifiers;
+use super::release::Release;
+use super::stream::Stream;
 use super::url::Package;
 use super::version::{Version, is_placeholder};
 
 /// Some or all versions of a package.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PackageRange {
-    /// It has neither a version nor an epoch.
+    /// It has no version, and no qualifiers but the release and the stream to which the range is limited.
     package: Package,
     versions: Range,
 }
@@ -35,6 +38,11 @@ impl PackageRange {
     /// `versions` is a `vers` string, comparators, a list, one version or `*`. The version of `package` is ignored.
     pub fn new(package: &Package, versions: &str) -> Result<Self, RangeError> {
         Ok(Self::of(package, Range::parse(package.ecosystem(), versions)?))
+    }
+
+    /// The one version of `package`, in every release and stream.
+    pub fn only(package: &Package) -> Result<Self, RangeError> {
+        Self::new(&package.with_epoch_only(), package.version())
     }
 
     /// The versions between two bounds of an advisory, exactly as the ecosystem orders them, or by SemVer if `semver` is set.
@@ -57,7 +65,9 @@ impl PackageRange {
     fn of(package: &Package, versions: Range) -> Self {
         let path = package.path_and_version().0.to_owned();
         let subpath = package.subpath.clone();
-        Self { package: Package { path, version: String::new(), subpath, epoch: None }, versions }
+        let Qualifiers { release, stream, .. } = package.qualifiers.clone();
+        let qualifiers = Qualifiers { release, stream, ..Qualifiers::default() };
+        Self { package: Package { path, version: String::new(), subpath, qualifiers }, versions }
     }
 
     /// The package, without a version.
@@ -74,18 +84,54 @@ impl PackageRange {
     pub fn coverage(&self, package: &Package) -> Coverage {
         let (path, version) = package.path_and_version();
         let package = Package { path: path.to_owned(), version: version.to_owned(), ..package.clone() };
-        if !package.matches_any_version(&self.package) {
-            return Coverage::Outside;
-        }
-        let ecosystem = package.ecosystem();
-        let coverage = self.versions.coverage(&comparable(ecosystem, version, package.epoch));
+        let coverage = self.covers_name(&package);
+        coverage
+            .and(|| self.covers_version(&package))
+            .and(|| self.covers_release(&package))
+            .and(|| self.covers_stream(&package))
+    }
+
+    fn covers_name(&self, package: &Package) -> Coverage {
+        package.normalized(|name, version| {
+            let suffix = if version.is_incompatible() { String::new() } else { version.major_suffix() };
+            // People and some feeds omit the `/v5` of a Go module, but their versions show that they mean it.
+            let is_implied = name.ecosystem.kind == "golang"
+                && !suffix.is_empty()
+                && self
+                    .versions
+                    .mentioned()
+                    .map(|it| Version::new("golang", &it, None))
+                    .any(|it| !it.is_incompatible() && it.major_suffix() == suffix);
+            self.package.normalized(|named, _| name.coverage(&named, Major { suffix: &suffix, is_implied }))
+        })
+    }
+
+    fn covers_version(&self, package: &Package) -> Coverage {
+        let (ecosystem, Qualifiers { epoch, lacks_epoch, .. }) = (package.ecosystem(), &package.qualifiers);
+        let evaluate = if *lacks_epoch { Range::coverage_without_epoch } else { Range::coverage };
+        let coverage = evaluate(&self.versions, &comparable(ecosystem, &package.version, *epoch));
         // A listed version covers every spelling that an untrust of that version would cover.
-        let version = Version::new(ecosystem, version, package.epoch);
-        let is_same = |listed: &str| Version::new(ecosystem, listed, None).matches(&version);
+        let version = Version::new(ecosystem, &package.version, *epoch);
+        let is_same = |listed: &str| version.matches(ecosystem, &Version::new(ecosystem, listed, None));
         if coverage != Coverage::Inside && self.versions.listed().any(|listed| is_same(&listed)) {
             return Coverage::Inside;
         }
         coverage
+    }
+
+    fn covers_release(&self, package: &Package) -> Coverage {
+        let Some(named) = &self.package.qualifiers.release else { return Coverage::Inside };
+        let release = package.qualifiers.release.clone();
+        let release = release.or_else(|| Release::in_tag(&package.version, named.distribution()));
+        release.map_or(Coverage::Doubtful(Doubt::Release), |release| release.coverage(named))
+    }
+
+    fn covers_stream(&self, package: &Package) -> Coverage {
+        let Some(named) = &self.package.qualifiers.stream else { return Coverage::Inside };
+        let version = comparable(package.ecosystem(), &package.version, None);
+        let stream = package.qualifiers.stream.clone();
+        let stream = stream.or_else(|| Stream::of_build(package.ecosystem(), package.name(), &version));
+        stream.map_or(Coverage::Doubtful(Doubt::Stream), |stream| stream.coverage(named))
     }
 }
 
@@ -108,7 +154,7 @@ fn comparable(ecosystem: &str, version: &str, epoch: Option<u64>) -> String {
 /// A URL for people to read, such as `pkg:npm/x@>=1.0.0|<1.2.0`. [`PackageRange::parse`] reads it back.
 impl fmt::Display for PackageRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&Package { version: self.versions.short(), ..self.package.clone() }.to_string())
+        f.pad(&Package { version: self.versions.short(), ..self.package.clone() }.qualified_url())
     }
 }
 
@@ -120,7 +166,7 @@ struct Stored {
 
 impl Serialize for PackageRange {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        Stored { package: self.package.to_string(), versions: self.versions() }.serialize(serializer)
+        Stored { package: self.package.qualified_url(), versions: self.versions() }.serialize(serializer)
     }
 }
 
@@ -147,15 +193,16 @@ impl Package {
         is_range(self.ecosystem(), version).then(|| PackageRange::new(self, version)).transpose()
     }
 
-    /// Orders two versions by the rules of this package's ecosystem, where a missing epoch is 0.
+    /// Orders two bounds of an advisory as [`PackageRange::interval`] does.
     ///
     /// Returns `None` if either version is invalid, or if the order of the ecosystem is not known.
-    pub fn compare_versions(&self, a: &str, b: &str) -> Option<Ordering> {
-        let ecosystem = self.ecosystem();
+    pub fn compare_bounds(&self, semver: bool, a: &str, b: &str) -> Option<Ordering> {
+        let ecosystem = order_of(self.ecosystem(), semver);
         compare(ecosystem, &comparable(ecosystem, a, None), &comparable(ecosystem, b, None))
     }
 
-    /// Like [`Package::parse`], but a `vers` qualifier becomes the version, and a range must be valid.
+    /// Reads a package that a user has typed or listed. Unlike in [`Package::parse`], a `vers` qualifier becomes the version, and a
+    /// range must be valid.
     pub fn parse_with_range(url: &str) -> Result<Option<Self>, RangeError> {
         let Some(mut package) = Self::parse(url) else {
             return Ok(None);
@@ -169,10 +216,6 @@ impl Package {
         }
         package.range()?;
         Ok(Some(package))
-    }
-
-    fn ecosystem(&self) -> &str {
-        ecosystem(self.path.split('/').next().unwrap_or_default())
     }
 
     /// The parser leaves the version in the path if the name ends with a slash, as in `pkg:deb/debian/xz/@5.6`.

@@ -1,10 +1,11 @@
 //! The source package from which a distribution built a binary package.
 //!
-//! Contract: a source package has the type and the namespace of its binary package, and any epoch is part of its version text,
-//! because stored URLs lose their qualifiers. It is only ever an alias, so a statement that cannot be read is ignored.
+//! Contract: a source package has the type, the namespace and the release of its binary package. Any epoch is part of its version
+//! text, because stored URLs lose that qualifier. It is only ever an alias, so a statement that cannot be read is ignored.
 
 use percent_encoding::percent_decode_str;
 
+use super::qualifiers::Qualifiers;
 use super::url::Package;
 
 impl Package {
@@ -16,21 +17,17 @@ impl Package {
         let distribution = self.distribution()?;
         let (name, version) = read_statement(statement.trim())?;
         let own_version = self.version_with_epoch();
+        let version = if version.is_empty() { &own_version } else { version };
+        // RPM does not record the epoch of a source package, and a subpackage can have another even with the same version.
         let is_rpm = distribution.starts_with("rpm/");
-        let version = match version {
-            "" => own_version.clone(),
-            // RPM does not record the epoch of a source package. A subpackage with its own version usually has its own epoch too,
-            // and a wrong epoch would hide an untrust where an unknown one does not.
-            version if is_rpm && without_epoch(version) == without_epoch(&own_version) => own_version.clone(),
-            version if is_rpm => without_epoch(version).to_owned(),
-            version => version.to_owned(),
-        };
+        let [version, own_version] =
+            [version, &own_version].map(|it| if is_rpm { without_epoch(it) } else { it });
         let path = format!("{distribution}{}", if is_rpm { name.to_owned() } else { name.to_lowercase() });
         (path != self.path || version != own_version).then(|| Self {
             path,
-            version,
+            version: version.to_owned(),
             subpath: String::new(),
-            epoch: None,
+            qualifiers: Qualifiers { epoch: None, lacks_epoch: is_rpm, ..self.qualifiers.clone() },
         })
     }
 
@@ -67,7 +64,7 @@ impl Package {
     }
 
     fn version_with_epoch(&self) -> String {
-        match self.epoch {
+        match self.qualifiers.epoch {
             Some(epoch) if !self.version.is_empty() && without_epoch(&self.version) == self.version => {
                 format!("{epoch}:{}", self.version)
             }
@@ -90,7 +87,7 @@ fn read_statement(statement: &str) -> Option<(&str, &str)> {
     is_name.then(|| (name, version.trim().trim_matches(['(', ')']).trim()))
 }
 
-fn without_epoch(version: &str) -> &str {
+pub(super) fn without_epoch(version: &str) -> &str {
     version
         .split_once(':')
         .filter(|(epoch, _)| epoch.parse::<u64>().is_ok())

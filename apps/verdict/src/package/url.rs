@@ -1,12 +1,16 @@
 //! Parses package URLs and derives the keys of their records.
 //!
 //! Contract: the digest is the SHA-256 of `quorate package v1\n` and the URL in one spelling, `pkg:type/name@version#subpath`.
-//! Qualifiers are dropped: each tool writes others, and a version that is untrusted must be found whichever wrote the SBOM.
+//! Qualifiers are left out: each tool writes others, and a version that is untrusted must be found whichever wrote the SBOM.
 
 use std::fmt;
 
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use quorate_core::hash::{Hash, sha256};
+
+use super::ecosystem::Ecosystem;
+use super::qualifiers::{self, Qualifiers};
+use super::stream::Stream;
 
 /// A normalized package URL.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -15,8 +19,7 @@ pub struct Package {
     pub(super) path: String,
     pub(crate) version: String,
     pub(super) subpath: String,
-    /// The `epoch` qualifier. It is not part of the spelling or the key; only [`Package::matches`] and comparisons use it.
-    pub(super) epoch: Option<u64>,
+    pub(super) qualifiers: Qualifiers,
 }
 
 impl Package {
@@ -40,24 +43,14 @@ impl Package {
             }
             _ => name,
         };
-        let has_epochs = matches!(kind.as_str(), "alpm" | "deb" | "rpm");
-        let epoch =
-            has_epochs.then(|| Self::qualifiers(url).find(|(key, _)| key.eq_ignore_ascii_case("epoch")));
-        let epoch = epoch.flatten().and_then(|(_, epoch)| epoch.parse().ok());
-        Some(Self {
-            path: format!("{kind}/{name}"),
-            version: decode(version),
-            subpath: decode(subpath),
-            epoch,
-        })
+        let path = format!("{kind}/{name}");
+        let qualifiers = Qualifiers::read(url, &path, !subpath.is_empty());
+        Some(Self { path, version: decode(version), subpath: decode(subpath), qualifiers })
     }
 
     /// The keys and the encoded values of the qualifiers of `url`.
     pub(crate) fn qualifiers(url: &str) -> impl Iterator<Item = (&str, &str)> {
-        let list =
-            url.split_once('?').filter(|(before, _)| !before.contains('#')).map_or("", |(_, list)| list);
-        let list = list.split_once('#').map_or(list, |(list, _)| list);
-        list.trim_end().split_terminator('&').filter_map(|pair| pair.split_once('='))
+        qualifiers::list(url)
     }
 
     /// A package of no known ecosystem.
@@ -66,7 +59,7 @@ impl Package {
             path: format!("generic/{name}"),
             version: version.to_owned(),
             subpath: String::new(),
-            epoch: None,
+            qualifiers: Qualifiers::default(),
         }
     }
 
@@ -86,17 +79,76 @@ impl Package {
         &self.version
     }
 
-    /// Whether this is `other` with the qualifier `epoch`, which `other` lacks.
-    pub(crate) fn adds_epoch_to(&self, other: &Self) -> bool {
-        self.epoch.is_some() && *other == Self { epoch: None, ..self.clone() }
+    /// The type, the namespace and the name, with slashes between them.
+    pub(crate) fn path(&self) -> &str {
+        &self.path
     }
 
-    /// The spelling with the `epoch` qualifier, which `Display` omits although comparisons use it.
-    pub fn url_with_epoch(&self) -> String {
-        let mut url = self.to_string();
-        if let Some(epoch) = self.epoch {
-            url.insert_str(url.find('#').unwrap_or(url.len()), &format!("?epoch={epoch}"));
+    /// The type, in one spelling for types that are synonyms.
+    pub fn ecosystem(&self) -> &str {
+        Ecosystem::of(&self.path).kind
+    }
+
+    /// Adds the release of its distribution, such as `debian-12`, unless it states one or belongs to no distribution.
+    #[must_use]
+    pub fn in_release(mut self, release: &str) -> Self {
+        if self.qualifiers.release.is_none() && self.is_of_distribution() {
+            self.qualifiers.release = qualifiers::release_of(&self.path, release);
         }
+        self
+    }
+
+    /// Adds its module stream, such as `nodejs:20`, unless it states one or belongs to no distribution.
+    #[must_use]
+    pub fn in_stream(mut self, stream: &str) -> Self {
+        if self.qualifiers.stream.is_none() && self.is_of_distribution() {
+            self.qualifiers.stream = Stream::parse(stream);
+        }
+        self
+    }
+
+    /// The same package in another version.
+    #[must_use]
+    pub fn with_version(&self, version: &str) -> Self {
+        Self { version: version.to_owned(), ..self.clone() }
+    }
+
+    /// Whether packages of its type belong to distributions.
+    pub fn is_of_distribution(&self) -> bool {
+        Ecosystem::of(&self.path).has_distributions()
+    }
+
+    /// Whether it states the release of its distribution.
+    pub const fn has_release(&self) -> bool {
+        self.qualifiers.release.is_some()
+    }
+
+    /// Takes the subpath of a Go package for the end of its module's path if `name` is the whole path, as Syft writes it.
+    pub(crate) fn with_module_name(mut self, name: &str) -> Self {
+        if let Some(path) = self.path.strip_prefix("golang/").filter(|_| !self.subpath.is_empty()) {
+            self.qualifiers.is_module |= name.eq_ignore_ascii_case(&format!("{path}/{}", self.subpath));
+        }
+        self
+    }
+
+    /// The package with no qualifier but its epoch.
+    pub(crate) fn with_epoch_only(&self) -> Self {
+        Self {
+            qualifiers: Qualifiers { epoch: self.qualifiers.epoch, ..Qualifiers::default() },
+            ..self.clone()
+        }
+    }
+
+    /// The package as a ledger stores it. Any writer can store an alias, so it keeps no release and no stream.
+    pub(crate) fn stored(&self) -> Self {
+        let qualifiers = Qualifiers { lacks_epoch: self.qualifiers.lacks_epoch, ..Qualifiers::default() };
+        Self { qualifiers, ..self.clone() }
+    }
+
+    /// The spelling with the qualifiers that decide whether a range covers it, which `Display` omits.
+    pub fn qualified_url(&self) -> String {
+        let mut url = self.to_string();
+        url.insert_str(url.find('#').unwrap_or(url.len()), &self.qualifiers.query());
         url
     }
 
@@ -142,7 +194,7 @@ mod tests {
             ("pkg://PyPI/Zope.Interface_x@1.0RC", "pkg:pypi/zope-interface-x@1.0RC"),
             ("pkg:npm/@babel/core@7.0.0", "pkg:npm/%40babel/core@7.0.0"),
             ("pkg:npm/@babel/core", "pkg:npm/%40babel/core"),
-            ("pkg:golang/a.org/b@v1?type=module#c/d", "pkg:golang/a.org/b@v1#c/d"),
+            ("pkg:golang/a.org/b@v1?type=package#c/d", "pkg:golang/a.org/b@v1#c/d"),
             ("PKG:npm/a@1", "pkg:npm/a@1"),
             ("pkg:generic/C%23%2541@1", "pkg:generic/C%23%2541@1"),
         ] {

@@ -1,28 +1,11 @@
-//! The version of a package without the differences that its ecosystem ignores.
+//! The version of a package without the differences between the tools that write it.
+
+use quorate_versions::is_same;
 
 use super::name::fold;
 
 /// What tools write when they could not determine a version.
 const PLACEHOLDERS: [&str; 4] = ["unknown", "noassertion", "(devel)", "devel"];
-
-/// How the platforms begin that Bundler appends to the version of a gem.
-const GEM_PLATFORMS: [&str; 15] = [
-    "aarch64",
-    "arm",
-    "i386",
-    "i686",
-    "java",
-    "jruby",
-    "mingw",
-    "mswin",
-    "powerpc",
-    "ppc",
-    "riscv",
-    "s390",
-    "universal",
-    "x64",
-    "x86",
-];
 
 /// The length of the commit id in a Go pseudo-version.
 const GO_COMMIT_DIGITS: usize = 12;
@@ -51,36 +34,38 @@ impl Version {
         {
             (epoch, version) = (Some(number), rest);
         }
-        let version = without_prefix(version, "v");
-        let without_build = version.split(['+', ' ']).next().unwrap_or(version);
-        let text = match ecosystem {
-            "golang" => go(without_build),
-            "pypi" => pep_440(version),
-            "nuget" | "composer" => with_short_release(without_build),
-            "gem" => with_short_release(without_gem_platform(version)),
-            "cargo" | "npm" => without_build.to_owned(),
-            // A plus sign becomes a space when a URL is decoded as a form.
-            _ => version.replace(' ', "+"),
-        };
+        // A plus sign becomes a space when a URL is decoded as a form.
+        let text = without_prefix(version, "v").replace(' ', "+");
         let commit = match ecosystem {
-            "golang" => text.rsplit('-').next().filter(|id| is_hex(id, GO_COMMIT_DIGITS)),
+            "golang" => text
+                .split('+')
+                .next()
+                .and_then(|it| it.rsplit('-').next())
+                .filter(|id| is_hex(id, GO_COMMIT_DIGITS)),
             _ if is_repository(ecosystem) => Some(text.as_str()).filter(|id| is_hex(id, SHORT_COMMIT_DIGITS)),
             _ => None,
         };
         Self { epoch, commit: commit.map(str::to_owned), text }
     }
 
-    /// Whether both can be the same version.
-    pub(super) fn matches(&self, other: &Self) -> bool {
-        let commits = self.commit.as_ref().zip(other.commit.as_ref());
-        self.epoch.zip(other.epoch).is_none_or(|(ours, theirs)| ours == theirs)
-            && (self.text == other.text
+    /// Whether this can be the version `named`.
+    pub(super) fn matches(&self, ecosystem: &str, named: &Self) -> bool {
+        let commits = self.commit.as_ref().zip(named.commit.as_ref());
+        self.epoch.zip(named.epoch).is_none_or(|(ours, theirs)| ours == theirs)
+            && (self.text == named.text
+                || is_same(ecosystem, &self.text, &named.text)
                 || commits.is_some_and(|(ours, theirs)| ours.starts_with(theirs) || theirs.starts_with(ours)))
     }
 
-    /// The first number.
-    pub(super) fn major(&self) -> &str {
-        split_release(&self.text).0.split('.').next().unwrap_or_default()
+    /// How the path of a Go module with this version ends, such as `v5`. It is empty below 2.
+    pub(super) fn major_suffix(&self) -> String {
+        let major = self.text.split_once('.').and_then(|(major, _)| major.parse::<u64>().ok());
+        major.filter(|major| *major >= 2).map(|major| format!("v{major}")).unwrap_or_default()
+    }
+
+    /// Whether it is a version of 2 or above in a Go module whose path has no suffix.
+    pub(super) fn is_incompatible(&self) -> bool {
+        self.text.ends_with("+incompatible")
     }
 }
 
@@ -106,72 +91,4 @@ fn without_prefix<'a>(version: &'a str, prefix: &str) -> &'a str {
         .strip_prefix(prefix)
         .filter(|rest| rest.starts_with(|c: char| c.is_ascii_digit()))
         .unwrap_or(version)
-}
-
-/// Splits a version after its leading numbers and dots.
-fn split_release(version: &str) -> (&str, &str) {
-    version.split_at(version.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(version.len()))
-}
-
-fn without_leading_zeros(number: &str) -> &str {
-    Some(number.trim_start_matches('0')).filter(|digits| !digits.is_empty()).unwrap_or("0")
-}
-
-/// Removes leading zeros and trailing zero components from the release: `1.02.0-rc1` becomes `1.2-rc1`.
-fn with_short_release(version: &str) -> String {
-    let (release, rest) = split_release(version);
-    let mut numbers: Vec<_> = release.split_terminator('.').map(without_leading_zeros).collect();
-    while numbers.len() > 1 && numbers.last() == Some(&"0") {
-        numbers.pop();
-    }
-    numbers.join(".") + rest
-}
-
-fn without_gem_platform(version: &str) -> &str {
-    let is_platform = |suffix: &str| GEM_PLATFORMS.iter().any(|platform| suffix.starts_with(platform));
-    version.split_once('-').filter(|(_, suffix)| is_platform(suffix)).map_or(version, |(version, _)| version)
-}
-
-/// The toolchain calls itself `go1.21rc2` or `go1.25.1-X:experiment` where modules have `v1.21.0-rc.2` and `v1.25.1`.
-fn go(version: &str) -> String {
-    let version = without_prefix(version.split("-x:").next().unwrap_or(version), "go");
-    if is_hex(version, GO_COMMIT_DIGITS) {
-        return version.to_owned();
-    }
-    let version = with_short_release(version);
-    match split_release(&version) {
-        (release, rest) if rest.starts_with("rc") => format!("{release}-rc.{}", &rest["rc".len()..]),
-        (release, rest) if rest.starts_with("beta") => format!("{release}-beta.{}", &rest["beta".len()..]),
-        _ => version,
-    }
-}
-
-/// Gives versions that are equal by PEP 440 the same text. Any other version only loses its separators.
-fn pep_440(version: &str) -> String {
-    let (public, local) = version.split_once(['+', ' ']).unwrap_or((version, ""));
-    let (epoch, public) = public.split_once('!').unwrap_or(("0", public));
-    let (release, mut rest) = split_release(public);
-    let mut text = format!("{}!{}", without_leading_zeros(epoch), with_short_release(release));
-    while !rest.is_empty() {
-        let (label, tail) = rest.split_at(rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len()));
-        let (number, tail) = tail.split_at(tail.find(|c: char| !c.is_ascii_digit()).unwrap_or(tail.len()));
-        // A label without a number has the number 0, and a number without a label is a post-release.
-        let mut labels: Vec<_> = label.split(['-', '_', '.']).filter(|label| !label.is_empty()).collect();
-        let last = labels.pop().unwrap_or("post");
-        for (label, number) in labels.into_iter().map(|label| (label, "")).chain([(last, number)]) {
-            text.push_str(match label {
-                "alpha" => "a",
-                "beta" => "b",
-                "c" | "pre" | "preview" => "rc",
-                "r" | "rev" => "post",
-                label => label,
-            });
-            text.push_str(without_leading_zeros(number));
-        }
-        rest = tail;
-    }
-    for part in local.split_terminator(['-', '_', '.']) {
-        text.extend(["+", without_leading_zeros(part)]);
-    }
-    text
 }

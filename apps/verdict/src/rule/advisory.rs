@@ -89,6 +89,9 @@ pub struct Decision {
     /// The ecosystems and releases that the import selected; empty for all.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ecosystems: Vec<String>,
+    /// The other [names](super::Names) that the import found.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub aliases: Vec<String>,
 }
 
 /// Which of its advisory's earlier ranges a decision lifts.

@@ -128,9 +128,9 @@ impl Assessment {
                 "as {identity}: the version ranges that transaction {index} wrote to {key} cannot be read"
             );
             assessment.unreadable = Some(*index);
-        } else if let Some(RangeMatch { stated, index, is_incomparable, .. }) = cover.decisive() {
+        } else if let Some(RangeMatch { stated, index, doubt, .. }) = cover.decisive() {
             let AdvisoryRange { advisory, range, reason, .. } = stated;
-            let doubt = if *is_incomparable { ", with which its version cannot be compared" } else { "" };
+            let doubt = doubt.map(|doubt| format!(", because {doubt}")).unwrap_or_default();
             assessment.reason = format!(
                 "as {identity}: advisory {advisory} covers {}{doubt}",
                 abbreviate(&range.to_string())

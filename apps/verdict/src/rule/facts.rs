@@ -12,6 +12,7 @@ use super::aliases::Aliases;
 use super::history::{Content, Write};
 use super::index::Index;
 use super::judge::{Judgement, Search};
+use super::names::{Names, Selected};
 use super::parsed_file::{FileContent, ParsedFile};
 use super::ranges::Ranges;
 use super::retraction::Retractions;
@@ -215,7 +216,7 @@ impl Facts {
 
     /// The ranges under these [keys](super::AdvisoryRange::key), including those that are lifted.
     pub fn ranges(&self, keys: &[String]) -> Result<Vec<StatedRange>, Needs> {
-        self.ranges_of(keys, None)
+        self.ranges_of(keys, |_| true)
     }
 
     /// The ranges of an advisory, including those that are lifted. It misses those that were stated only by a principal that may not
@@ -231,11 +232,27 @@ impl Facts {
         })
     }
 
-    /// Like [`Facts::ranges`], for all advisories or for one.
-    pub fn ranges_of(&self, keys: &[String], advisory: Option<&str>) -> Result<Vec<StatedRange>, Needs> {
+    /// Like [`Facts::ranges`], for the advisories whose id `is_wanted`.
+    pub fn ranges_of(
+        &self,
+        keys: &[String],
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Result<Vec<StatedRange>, Needs> {
         self.with_ranges(|ranges, needs| {
-            keys.iter().flat_map(|key| ranges.stated(key.clone(), advisory, needs)).collect()
+            keys.iter().flat_map(|key| ranges.stated(key.clone(), &is_wanted, needs)).collect()
         })
+    }
+
+    /// The names of the advisories that have decisions under these [keys](super::Decision::key).
+    pub fn names(&self, keys: &[String]) -> Result<Vec<Names>, Needs> {
+        self.with_ranges(|ranges, needs| {
+            keys.iter().filter_map(|key| ranges.names(key.clone(), needs)).collect()
+        })
+    }
+
+    /// The vulnerabilities that imports follow by name.
+    pub fn selected(&self) -> Result<Vec<Selected>, Needs> {
+        self.with_ranges(Ranges::selected)
     }
 
     pub(super) fn with_ranges<T>(

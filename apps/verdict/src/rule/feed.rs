@@ -13,6 +13,8 @@ use crate::record::Status;
 pub struct Advisory {
     /// Its id.
     pub id: String,
+    /// Its other names, and the vulnerabilities that it fixes.
+    pub aliases: Vec<String>,
     /// Its date. The later of two versions wins.
     pub modified: Micros,
     /// One line about it.
@@ -87,6 +89,7 @@ impl Advisory {
             if self.is_complete && authority == Importer::Lift { Lifts::Imported } else { Lifts::Nothing };
         let decision = Decision {
             advisory: self.id.clone(),
+            aliases: if wanted.is_empty() { Vec::new() } else { self.aliases.clone() },
             ranges: wanted,
             modified,
             lifts: Lifts::Imported,
@@ -103,6 +106,7 @@ impl Advisory {
             last.modified == modified
                 && last.ranges == decision.ranges
                 && last.ecosystems == decision.ecosystems
+                && last.aliases == decision.aliases
         });
         let decides = authority != Importer::Add && (!is_recorded || (has_stale && lifts == Lifts::Imported));
         // A decision states all its ranges again, so that they depend on no other principal's write, which could be retracted.

@@ -144,14 +144,9 @@ impl<'a> Search<'a> {
         identities
     }
 
-    /// The packages to which version ranges apply. A stored URL has lost its epoch, so it gives way to the same URL with one, but
-    /// only if the artifact itself states that. Any writer can store an alias, which must not take an artifact out of a range.
+    /// The packages to which version ranges apply.
     pub(super) fn packages(&self, artifact: &Artifact) -> Vec<Package> {
-        let is_vaguer = |package: &Package| {
-            let mut stated = artifact.aliases.iter();
-            stated.any(|alias| matches!(alias, Identity::Package(own) if own.adds_epoch_to(package)))
-        };
-        self.packages.iter().filter(|package| !is_vaguer(package)).cloned().collect()
+        self.packages.iter().filter(|package| !artifact.knows_better(package)).cloned().collect()
     }
 
     pub(super) fn add_cover(&mut self, cover: Cover) {

@@ -60,7 +60,7 @@ impl TouchedRanges {
             return Ok(LostRanges { exceptions, ..LostRanges::default() });
         }
         facts.with_ranges(|known, needs| {
-            let stated = self.ranges.iter().flat_map(|key| known.stated(key.clone(), None, needs));
+            let stated = self.ranges.iter().flat_map(|key| known.stated(key.clone(), |_| true, needs));
             let counts = |it: &StatedRange| it.lifted_at.is_none() || it.index >= cut_off;
             LostRanges {
                 ranges: stated.filter(counts).map(|it| it.stated).collect(),

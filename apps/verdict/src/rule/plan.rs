@@ -150,7 +150,7 @@ impl Plan {
         }
         let own = Identity::Digest(artifact.sha256);
         let mut names = self.links(artifact);
-        names.extend(artifact.storable_aliases().cloned());
+        names.extend(artifact.storable_aliases().map(Identity::stored));
         // The artifact's own entry lacks them if it is damaged.
         names.extend(previous.filter(|_| is_withdrawn).into_iter().flatten().cloned());
         if let Some(entry) = self.view.aliases.get(&Slot::aliases_of(&own)) {
@@ -194,7 +194,8 @@ impl Plan {
         }
         if drops_withdrawn {
             let is_dropped = |alias: &mut Identity| {
-                self.is_withdrawn(artifact, alias) && !artifact.storable_aliases().any(|own| own == alias)
+                self.is_withdrawn(artifact, alias)
+                    && !artifact.storable_aliases().any(|own| own.stored() == *alias)
             };
             let withdrawn: Vec<_> = known_as.extract_if(.., is_dropped).collect();
             for key in [Slot::Record(artifact.sha256), slot] {
@@ -204,7 +205,7 @@ impl Plan {
             }
         }
         for identity in artifact.storable_aliases() {
-            add(&mut known_as, identity);
+            add(&mut known_as, &identity.stored());
         }
         let in_record = self.links(artifact);
         known_as.retain(|identity| !in_record.contains(identity));

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::hash::Hash;
 use quorate_core::position::LogIndex;
-use quorate_keys::registry::{ADVISORY, EXCEPTION, RANGE};
+use quorate_keys::registry::{ADVISORY, EXCEPTION, RANGE, SELECTION};
 
 use super::advisory::{AdvisoryRange, Decision, Exception, StatedRange};
 use super::history::{Content, Write};
+use super::names::{self, Names, Selected};
 use super::retraction::{Fact, Retractions};
-use crate::package::{Coverage, Package, PackageRange};
+use crate::package::{Coverage, Doubt, Package, PackageRange};
 use crate::verdict::Verdict;
 
 /// An advisory that covers an artifact.
@@ -22,8 +23,10 @@ pub struct RangeMatch {
     pub index: LogIndex,
     /// The identity of the artifact that is covered, which may be its source package.
     pub package: Package,
-    /// Whether it is covered only because its version cannot be compared with the range.
-    pub is_incomparable: bool,
+    /// What is unknown about it, if it is covered only because of that.
+    pub doubt: Option<Doubt>,
+    /// The names of the advisory.
+    pub names: Names,
     /// If there is one, the advisory does not count against the artifact.
     pub exception: Option<Exception>,
 }
@@ -43,6 +46,7 @@ pub(super) struct Ranges {
     lists: BTreeMap<String, RangeList>,
     decisions: BTreeMap<String, Vec<(Decision, LogIndex)>>,
     exceptions: BTreeMap<String, Option<Exception>>,
+    selected: Option<Vec<Selected>>,
 }
 
 /// What a ledger holds about one advisory.
@@ -88,7 +92,7 @@ impl RangeList {
 
 impl Ranges {
     pub(super) fn owns(key: &str) -> bool {
-        [RANGE, ADVISORY, EXCEPTION].iter().any(|family| key.starts_with(family.prefix()))
+        [RANGE, ADVISORY, EXCEPTION, SELECTION].iter().any(|family| key.starts_with(family.prefix()))
     }
 
     pub(super) fn insert(&mut self, key: String, history: &[Write], retractions: &Retractions) {
@@ -96,6 +100,10 @@ impl Ranges {
         if key.starts_with(RANGE.prefix()) {
             let list = RangeList::new(&key, &writes, retractions);
             self.lists.insert(key, list);
+            return;
+        }
+        if key.starts_with(SELECTION.prefix()) {
+            self.selected = Some(names::selected(&writes));
             return;
         }
         // A retraction that cannot be read may cover any lift or exception.
@@ -137,7 +145,8 @@ impl Ranges {
                     stated: stated.clone(),
                     index: *index,
                     package: package.clone(),
-                    is_incomparable: coverage == Coverage::Incomparable,
+                    doubt: coverage.doubt(),
+                    names: names_in(&stated.advisory, self.decisions(&stated.advisory, needs)),
                     exception: exceptions.into_iter().max_by_key(|it| it.expires).cloned(),
                 });
             }
@@ -149,16 +158,16 @@ impl Ranges {
         cover
     }
 
-    /// The ranges under a key, of all advisories or of one.
+    /// The ranges under a key, of the advisories whose id `is_wanted`.
     pub(super) fn stated(
         &self,
         key: String,
-        advisory: Option<&str>,
+        is_wanted: impl Fn(&str) -> bool,
         needs: &mut BTreeSet<String>,
     ) -> Vec<StatedRange> {
         let ranges =
             known(&self.lists, key, needs).into_iter().flat_map(|list| list.ranges.values().flatten());
-        let wanted = ranges.filter(|(stated, _)| advisory.is_none_or(|id| stated.advisory == id));
+        let wanted = ranges.filter(|(stated, _)| is_wanted(&stated.advisory));
         let state = |(stated, index): &(AdvisoryRange, LogIndex)| StatedRange {
             stated: stated.clone(),
             index: *index,
@@ -177,7 +186,7 @@ impl Ranges {
         let decisions = self.decisions(id, needs).to_vec();
         let named = decisions.iter().flat_map(|(decision, _)| &decision.ranges).chain(more);
         let keys: BTreeSet<_> = named.map(|range| AdvisoryRange::key(range.package()).to_string()).collect();
-        let ranges = keys.into_iter().flat_map(|key| self.stated(key, Some(id), needs)).collect();
+        let ranges = keys.into_iter().flat_map(|key| self.stated(key, |it| it == id, needs)).collect();
         AdvisoryFacts { decisions, ranges }
     }
 
@@ -188,6 +197,17 @@ impl Ranges {
 
     pub(super) fn decisions(&self, advisory: &str, needs: &mut BTreeSet<String>) -> &[(Decision, LogIndex)] {
         known(&self.decisions, Decision::key(advisory).to_string(), needs).map_or(&[], Vec::as_slice)
+    }
+
+    /// The names of the advisory whose decisions are under a key, if it has any.
+    pub(super) fn names(&self, key: String, needs: &mut BTreeSet<String>) -> Option<Names> {
+        let decisions = known(&self.decisions, key, needs)?;
+        Some(names_in(&decisions.first()?.0.advisory, decisions))
+    }
+
+    pub(super) fn selected(&self, needs: &mut BTreeSet<String>) -> Vec<Selected> {
+        needs.extend(self.selected.is_none().then(|| SELECTION.prefix().to_owned()));
+        self.selected.clone().unwrap_or_default()
     }
 
     pub(super) fn exception(&self, key: String, needs: &mut BTreeSet<String>) -> Option<&Exception> {
@@ -208,7 +228,7 @@ impl Ranges {
 impl RangeMatch {
     /// Orders matches by how well they explain a refusal.
     fn weight(&self) -> impl Ord + use<> {
-        (Verdict::from(self.stated.status).outcome(), !self.is_incomparable)
+        (Verdict::from(self.stated.status).outcome(), self.doubt.is_none())
     }
 }
 
@@ -217,6 +237,14 @@ impl Cover {
     pub(super) fn decisive(&self) -> Option<&RangeMatch> {
         self.matches.iter().rev().filter(|it| it.exception.is_none()).max_by_key(|it| it.weight())
     }
+}
+
+/// A withdrawn record keeps the names of its last version.
+fn names_in(id: &str, decisions: &[(Decision, LogIndex)]) -> Names {
+    let imports =
+        decisions.iter().map(|(it, _)| it).filter(|it| it.modified.is_some() && !it.ranges.is_empty());
+    let aliases = imports.max_by_key(|it| it.modified).map(|it| it.aliases.clone()).unwrap_or_default();
+    Names { id: id.to_owned(), aliases }
 }
 
 fn known<'a, T>(read: &'a BTreeMap<String, T>, key: String, needs: &mut BTreeSet<String>) -> Option<&'a T> {

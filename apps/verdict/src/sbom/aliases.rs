@@ -6,7 +6,7 @@ use percent_encoding::percent_decode_str;
 use quorate_core::hash::Hash;
 
 use super::component::Component;
-use super::sources;
+use super::{coordinates, sources};
 use crate::identity::Identity;
 use crate::package::Package;
 
@@ -19,17 +19,19 @@ const SHORT_COMMIT_DIGITS: usize = 7;
 
 /// The identities of the component, including its key. The list may contain duplicates. `package` is the parsed `purl`.
 pub(super) fn of(component: &Component, package: Option<Package>) -> Vec<Identity> {
-    let mut found = without_sources(component, package);
+    let named = coordinates::of(component, package.as_ref());
+    let mut found = stated(component, package);
     let binary = found.iter().find_map(|identity| match identity {
         Identity::Package(package) if package.distribution().is_some() => Some(package),
         _ => None,
     });
     let sources = binary.map(|binary| sources::of(component, binary)).unwrap_or_default();
-    found.extend(sources.into_iter().map(Identity::Package));
+    found.extend(sources.into_iter().chain(named).map(Identity::Package));
     found
 }
 
-pub(super) fn without_sources(component: &Component, package: Option<Package>) -> Vec<Identity> {
+/// Like [`of`], without the source packages and the packages that are inferred from names.
+pub(super) fn stated(component: &Component, package: Option<Package>) -> Vec<Identity> {
     let (mut found, has_url) = (Vec::new(), package.is_some());
     match package {
         Some(package) => add_package(Some(package), &component.purl, &mut found),

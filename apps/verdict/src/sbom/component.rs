@@ -12,6 +12,12 @@ use crate::artifact::{Artifact, Kind, PURL};
 use crate::identity::Identity;
 use crate::package::Package;
 
+/// How the names of Trivy's properties for a source package begin.
+pub(super) const TRIVY_PROPERTY: &str = "aquasecurity:trivy:Src";
+/// The properties in which Syft and Trivy give the module stream of an RPM.
+pub(super) const STREAM_PROPERTIES: [&str; 2] =
+    ["syft:metadata:modularityLabel", "aquasecurity:trivy:Modularitylabel"];
+
 /// What an SBOM does not give is empty.
 #[derive(Debug, Default)]
 pub(super) struct Component {
@@ -36,7 +42,9 @@ pub(super) struct Component {
     pub(super) repositories: Vec<String>,
     /// Whether the SBOM gives it the type of a container image.
     pub(super) is_container: bool,
-    /// As `name: value`. Only those of an image and those that name a source package are used, so parsers may skip the others.
+    /// Whether the SBOM gives it the type of an operating system.
+    pub(super) is_system: bool,
+    /// As `name: value`. Parsers may skip them unless it is an image, or they have [one that counts](has_package_property).
     pub(super) properties: Vec<String>,
     /// What SPDX says in prose about its origin.
     pub(super) source_info: Vec<String>,
@@ -102,6 +110,23 @@ impl Component {
         Some(package)
     }
 
+    /// Adds what the rest of the SBOM says about one of its packages. `system` is the release of the only operating system.
+    pub(super) fn qualify(&self, package: Package, system: Option<&str>) -> Package {
+        let is_stream = |(name, _): &(&str, &str)| STREAM_PROPERTIES.contains(name);
+        let stream = self.properties.iter().filter_map(|it| it.split_once(": ")).find(is_stream);
+        let package = stream.into_iter().fold(package, |package, (_, label)| package.in_stream(label));
+        let package = system.into_iter().fold(package, Package::in_release);
+        // cyclonedx-gomod gives a package its import path as its name too.
+        if self.purl.contains("type=package") { package } else { package.with_module_name(self.name.trim()) }
+    }
+
+    /// Reads a CycloneDX type or an SPDX purpose.
+    pub(super) fn add_type(&mut self, kind: &str) {
+        let letters = kind.bytes().filter(u8::is_ascii_alphabetic).map(|letter| letter.to_ascii_lowercase());
+        self.is_container |= kind.eq_ignore_ascii_case("container");
+        self.is_system |= letters.eq(*b"operatingsystem");
+    }
+
     pub(super) fn is_image(&self) -> bool {
         self.is_container || self.purl.starts_with("pkg:oci/") || self.purl.starts_with("pkg:docker/")
     }
@@ -129,7 +154,7 @@ impl Component {
     }
 }
 
-/// Whether a CycloneDX type or an SPDX purpose is that of a container image.
-pub(super) fn is_container(kind: &str) -> bool {
-    kind.eq_ignore_ascii_case("container")
+/// Whether a text has the name of a property that gives a source package or a module stream.
+pub(super) fn has_package_property(text: &str) -> bool {
+    text.contains(TRIVY_PROPERTY) || STREAM_PROPERTIES.iter().any(|name| text.contains(name))
 }

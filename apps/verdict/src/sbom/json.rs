@@ -9,11 +9,10 @@ use serde::de::IgnoredAny;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use super::component::{Component, ExternalReference, is_container};
+use super::component::{Component, ExternalReference, has_package_property};
 use super::error::SbomError;
 use super::lenient::{List, Many, each};
 use super::listing::{Listing, described_in};
-use super::sources::TRIVY_PROPERTY;
 use super::spdx3;
 
 #[derive(Deserialize)]
@@ -192,11 +191,9 @@ fn component(element: Element) -> Result<Component, SbomError> {
         references,
         downloads: string(element.download_location).into_iter().collect(),
         source_info: string(element.source_info).into_iter().collect(),
-        is_container: string(element.primary_package_purpose)
-            .or(element.kind)
-            .is_some_and(|it| is_container(&it)),
         ..Component::default()
     };
+    component.add_type(&string(element.primary_package_purpose).or(element.kind).unwrap_or_default());
     for link in objects(element.external_references) {
         component.add_external_reference(ExternalReference {
             kind: string(link.kind).unwrap_or_default(),
@@ -205,7 +202,7 @@ fn component(element: Element) -> Result<Component, SbomError> {
         });
     }
     for list in [element.properties, element.annotations, element.attribution_texts].into_iter().flatten() {
-        if component.is_image() || list.get().contains(TRIVY_PROPERTY) {
+        if component.is_image() || has_package_property(list.get()) {
             let Many::<Property> { strings, objects } = serde_json::from_str(list.get())?;
             let parts = objects.into_iter().map(|it| [it.name, it.value].into_iter().filter_map(string));
             let joined = parts.map(|parts| parts.collect::<Vec<_>>().join(": "));

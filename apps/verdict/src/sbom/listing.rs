@@ -13,6 +13,14 @@ pub(super) struct Listing {
 }
 
 impl Listing {
+    /// The name and the version of the operating system, if the document has exactly one.
+    pub(super) fn system(&self) -> Option<String> {
+        let systems = self.components.iter().chain(&self.subjects).filter(|it| it.is_system);
+        let mut systems: BTreeSet<_> =
+            systems.map(|it| format!("{} {}", it.name.trim(), it.version.trim())).collect();
+        systems.pop_first().filter(|_| systems.is_empty())
+    }
+
     /// SPDX lists what it describes among the components. A document that describes several is a plain list of them.
     pub(super) fn spdx(mut components: Vec<Component>, described: &BTreeSet<String>) -> Self {
         let is_described = |place: &usize| {

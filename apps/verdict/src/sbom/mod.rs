@@ -8,6 +8,7 @@
 mod aliases;
 mod attested;
 mod component;
+mod coordinates;
 mod dependencies;
 mod detect;
 mod document;

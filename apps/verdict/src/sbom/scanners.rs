@@ -4,11 +4,10 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::component::Component;
+use super::component::{Component, STREAM_PROPERTIES, TRIVY_PROPERTY};
 use super::error::SbomError;
-use super::lenient::{List, Members, each};
+use super::lenient::{List, Many, Members, each};
 use super::listing::Listing;
-use super::sources::TRIVY_PROPERTY;
 use crate::package::Package;
 
 #[derive(Deserialize)]
@@ -25,6 +24,13 @@ struct SyftPackage {
     name: String,
     version: String,
     purl: String,
+    metadata: Many<SyftMetadata>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct SyftMetadata {
+    modularity_label: Option<Value>,
 }
 
 #[derive(Deserialize)]
@@ -147,12 +153,10 @@ impl TrivyPackage {
 /// Reads the output of `syft -o syft-json`.
 pub(super) fn syft(text: &str) -> Result<Listing, SbomError> {
     let document: SyftDocument = serde_json::from_str(text)?;
-    let packages = each(document.artifacts).map(|SyftPackage { id, name, version, purl }| Component {
-        other_id: id,
-        name,
-        version,
-        purl,
-        ..Component::default()
+    let packages = each(document.artifacts).map(|SyftPackage { id, name, version, purl, metadata }| {
+        let labels = metadata.objects.iter().filter_map(|it| it.modularity_label.as_ref()?.as_str());
+        let properties = labels.map(|label| format!("{}: {label}", STREAM_PROPERTIES[0])).collect();
+        Component { other_id: id, name, version, purl, properties, ..Component::default() }
     });
     let files = each(document.files).map(|file| Component {
         name: file.location.path,

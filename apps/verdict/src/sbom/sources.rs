@@ -3,11 +3,8 @@
 //! Syft writes it into the package URL in every format. Trivy uses properties in CycloneDX and in its own JSON, and `sourceInfo`
 //! in SPDX.
 
-use super::component::Component;
+use super::component::{Component, TRIVY_PROPERTY};
 use crate::package::Package;
-
-/// How the names of Trivy's properties for a source package begin.
-pub(super) const TRIVY_PROPERTY: &str = "aquasecurity:trivy:Src";
 
 /// The source packages of a component whose own package is `binary`. The list may contain duplicates.
 pub(super) fn of(component: &Component, binary: &Package) -> Vec<Package> {

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use super::component::{Component, is_container};
+use super::component::Component;
 use super::error::SbomError;
 use super::graph::{Graph, Node, Value};
 use super::listing::Listing;
@@ -54,9 +54,9 @@ impl<'a> Reader<'a> {
             version: self.single(node, Property::Version, "software_packageVersion")?.unwrap_or_default(),
             downloads: self.texts(node, Property::DownloadLocation)?,
             source_info: self.texts(node, Property::SourceInfo)?,
-            is_container: self.names(node, Property::Purpose)?.iter().any(|it| is_container(it)),
             ..Component::default()
         };
+        self.names(node, Property::Purpose)?.iter().for_each(|purpose| component.add_type(purpose));
         for external in self.linked(node, Property::ExternalIdentifier, "externalIdentifier")? {
             component.references.extend(self.single(external, Property::Identifier, "identifier")?);
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::component::{Component, is_container};
+use super::component::Component;
 use super::error::SbomError;
 use super::listing::{Listing, described_in};
 
@@ -35,7 +35,7 @@ pub(super) fn read(text: &str) -> Result<Listing, SbomError> {
             ("ExternalRef", [_, _, locator, ..], Some(last)) => last.references.push((*locator).to_owned()),
             ("PackageDownloadLocation", _, Some(last)) => last.downloads.push(value),
             ("PackageSourceInfo", _, Some(last)) => last.source_info.push(value),
-            ("PrimaryPackagePurpose", _, Some(last)) => last.is_container = is_container(&value),
+            ("PrimaryPackagePurpose", _, Some(last)) => last.add_type(&value),
             ("PackageAttributionText", _, Some(last)) => last.properties.push(value),
             ("PackageChecksum" | "FileChecksum", _, Some(last)) => {
                 let (algorithm, hex) = value.split_once(':').ok_or(SbomError::MissingAlgorithm(number))?;

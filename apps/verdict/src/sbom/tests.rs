@@ -182,11 +182,13 @@ fn untrusting_any_spelling_of_a_package_fails_every_format_of_both_scanners() {
     let spellings: BTreeSet<_> = documents.iter().flatten().map(Package::to_string).collect();
     assert!(spellings.len() > 10, "the scanners no longer disagree: {spellings:?}");
     for (number, document) in documents.iter().enumerate() {
-        assert_eq!(document.len(), 8, "document {number}");
+        assert!(matches!(document.len(), 8 | 9), "document {number}");
         for spelling in &spellings {
             let untrusted = Package::parse(spelling).unwrap();
             let is_hit = |it: &&Package| it.index_name() == untrusted.index_name() && it.matches(&untrusted);
-            assert_eq!(document.iter().filter(is_hit).count(), 1, "{spelling} in document {number}");
+            let hits: BTreeSet<_> =
+                document.iter().filter(is_hit).map(|it| it.to_string().to_lowercase()).collect();
+            assert_eq!(hits.len(), 1, "{spelling} in document {number}");
         }
     }
 }
@@ -275,7 +277,7 @@ fn a_source_package_is_an_alias_and_changes_no_key() {
         ("deb/debian/a@1-1?epoch=2&upstream=s", "deb/debian/s@2:1-1"),
         ("deb/debian/a@2:1-1+b1?upstream=a%401-1", "deb/debian/a@1-1"),
         ("deb/debian/a@1-1+b1?source=s&sourceversion=1-1", "deb/debian/s@1-1"),
-        ("rpm/rhel/a@1-1.el9?epoch=2&upstream=S-x-1-1.el9.src.rpm", "rpm/rhel/S-x@2:1-1.el9"),
+        ("rpm/rhel/a@1-1.el9?epoch=2&upstream=S-x-1-1.el9.src.rpm", "rpm/rhel/S-x@1-1.el9"),
         ("rpm/rhel/a@7-1.el9?epoch=2&sourcerpm=s-1-1.el9.nosrc.rpm", "rpm/rhel/s@1-1.el9"),
         ("apk/alpine/a@1-r1?upstream=s", "apk/alpine/s@1-r1"),
         ("rpm/rhel/a@1-1?epoch=2&upstream=a-1-1.src.rpm", ""),
@@ -465,5 +467,29 @@ fn an_spdx_3_component_that_cannot_be_identified_is_refused() {
     ] {
         let error = Sbom::parse(graph(&nodes).as_bytes()).unwrap_err().to_string();
         assert!(error.contains(problem), "{error}");
+    }
+}
+
+#[test]
+fn the_rest_of_an_sbom_completes_a_package() {
+    let system = r#"{"type": "operating-system", "name": "alma", "version": "9.4"}"#;
+    for (fields, expected) in [
+        (r#""group": "org.a", "name": "b", "version": "1""#, "maven/org.a/b@1"),
+        (r#""name": "@a/b", "version": "1""#, "npm/%40a/b@1"),
+        (r#""name": "maven:org.a:b""#, "maven/org.a/b"),
+        (r#""name": "JSONStream", "purl": "pkg:npm/jsonstream@1""#, "npm/JSONStream@1"),
+        (r#""name": "b", "purl": "pkg:maven/b/b@1""#, "maven/b@1"),
+        (r#""group": "b", "name": "b", "purl": "pkg:maven/b/b@1""#, "maven/b/b@1"),
+        (r#""name": "a.org/b/c", "purl": "pkg:golang/a.org/b@v1#c""#, "golang/a.org/b@v1?type=module#c"),
+        (r#""purl": "pkg:rpm/alma/a@1-1?distro=alma-8""#, "rpm/alma/a@1-1?distro=almalinux-8"),
+        (
+            r#""purl": "pkg:rpm/alma/a@1-1?upstream=s-1-1.src.rpm",
+               "properties": [{"name": "syft:metadata:modularityLabel", "value": "s:1:90:ab"}]"#,
+            "rpm/alma/s@1-1?distro=almalinux-9&epoch=unknown&stream=s:1",
+        ),
+    ] {
+        let sbom = parse(&format!(r#"{{"bomFormat": "CycloneDX", "components": [{{{fields}}}, {system}]}}"#));
+        let Some(Identity::Package(last)) = sbom.components[0].aliases.last() else { panic!("{fields}") };
+        assert_eq!(last.qualified_url(), format!("pkg:{expected}"));
     }
 }

@@ -6,10 +6,9 @@ use quick_xml::Reader;
 use quick_xml::escape::unescape;
 use quick_xml::events::{BytesStart, Event};
 
-use super::component::{Component, ExternalReference, is_container};
+use super::component::{Component, ExternalReference, has_package_property};
 use super::error::SbomError;
 use super::listing::Listing;
-use super::sources::TRIVY_PROPERTY;
 
 /// What an open element is. The numbers are places in the list of components.
 #[derive(Clone, Copy)]
@@ -95,9 +94,9 @@ impl Bom {
                 self.subjects.extend(matches!(parent, Some(Open::Metadata)).then_some(place));
                 self.components.push(Component {
                     other_id: attribute(element, "bom-ref").unwrap_or_default(),
-                    is_container: attribute(element, "type").is_some_and(|kind| is_container(&kind)),
                     ..Component::default()
                 });
+                self.components[place].add_type(&attribute(element, "type").unwrap_or_default());
                 Open::Component(place)
             }
             (Some(Open::Component(place)), name) => in_component(place, name),
@@ -123,7 +122,7 @@ impl Bom {
             }
             (Some(Open::Properties(place)), "property") => {
                 let name = attribute(element, "name").unwrap_or_default();
-                if !self.components[place].is_image() && !name.starts_with(TRIVY_PROPERTY) {
+                if !self.components[place].is_image() && !has_package_property(&name) {
                     return Ok(Open::Other);
                 }
                 self.components[place].properties.push(name + ": ");

@@ -30,7 +30,7 @@ untrust of one version. It needs the role notary or administrator.
   quorate advisory exempt GHSA-jfh8-c2jp-5v3q app.jar --expires-in 14d --reason 'JNDI is off'
   quorate advisory exempt GHSA-jfh8-c2jp-5v3q app.jar --undo")]
 pub(crate) struct Args {
-    /// The ID of the advisory
+    /// The ID of the advisory, or an alias such as a CVE
     #[arg(value_name = "ID")]
     id: String,
 
@@ -145,7 +145,7 @@ async fn grant(
     let (mut exceptions, mut not_covered) = (Vec::new(), None);
     for artifact in artifacts {
         match session.notary().exempt(artifact, &args.id, expires, reason).await {
-            Ok(exception) => exceptions.push(Exception::from(&exception)),
+            Ok(granted) => exceptions.extend(granted.iter().map(Exception::from)),
             Err(error @ Error::Advisory(AdvisoryError::NotCovered { .. })) => not_covered = Some(error),
             Err(error) => return Err(error.into()),
         }

@@ -32,8 +32,8 @@ const CHANGES: [(&str, &str); 9] = [
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Writes only what differs from the ledger, so run it on every new copy of a feed. It follows modified
-and withdrawn advisories, including the vulnerabilities that an earlier import named. Narrowing or
-withdrawing an advisory needs --retrust, and the role notary or administrator.
+and withdrawn advisories, and new records of the vulnerabilities that an earlier import named.
+Narrowing or withdrawing an advisory needs --retrust, and the role notary or administrator.
 
 A bad record does not stop the others, but the exit code is 1. It is 4 if an --id is not found.
 
@@ -51,7 +51,7 @@ pub(crate) struct Args {
 
     /// Import only for this OSV ecosystem or release, such as npm or Debian:12; may be repeated. The ledger remembers it for the
     /// named vulnerabilities
-    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "NAME", value_parser = parse_ecosystem)]
     ecosystem: Vec<String>,
 
     /// Show what would change, without writing anything
@@ -130,6 +130,10 @@ impl<'a> Document<'a> {
     fn count(&self, change: &str) -> usize {
         self.changes.iter().filter(|it| it.change == change).count()
     }
+}
+
+fn parse_ecosystem(name: &str) -> Result<String, String> {
+    quorate_osv::check_ecosystem(name).map(|()| name.to_owned())
 }
 
 pub(super) async fn run(session: &Session, args: &Args) -> Result<Exit, CliError> {

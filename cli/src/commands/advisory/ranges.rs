@@ -89,7 +89,11 @@ pub(super) async fn list(session: &Session, url: Option<&str>) -> Result<Exit, C
 pub(super) async fn show(session: &Session, id: &str) -> Result<Exit, CliError> {
     let ranges = distinct(known_ranges(session, id).await?);
     let exceptions = session.notary().exceptions().await?;
-    let exceptions = exceptions.iter().filter(|it| it.advisory == id).map(Exception::from).collect();
+    let exceptions = exceptions
+        .iter()
+        .filter(|it| ranges.iter().any(|range| range.advisory == it.advisory))
+        .map(Exception::from)
+        .collect();
     let document =
         Document { ledger: &session.ledger_name, advisory: id, ranges, tail: Some(Tail { exceptions }) };
     session.output.result("advisory", &document, |Document { ledger, ranges, tail, .. }| {
@@ -110,7 +114,7 @@ pub(super) async fn withdraw(session: &Session, id: &str, reason: &str) -> Resul
     session.output.result("advisory_withdrawal", &document, |Document { ledger, ranges, .. }| {
         let id = text::line(id);
         match ranges.len() {
-            0 => format!("{id} has no range in force in the ledger {ledger}; nothing was changed\n"),
+            0 => format!("{id} has no range left to lift in the ledger {ledger}\n"),
             count => format!(
                 "{}withdrew {id} in the ledger {ledger}, which lifted {}\n",
                 range_table(ranges),
@@ -131,7 +135,7 @@ async fn known_ranges(session: &Session, id: &str) -> Result<Vec<StatedRange>, C
 fn unknown_advisory(session: &Session, id: &str) -> CliError {
     CliError::not_found(
         format!("the ledger {} has no range of the advisory {}", session.ledger_name, text::line(id)),
-        "check --ledger; `quorate advisory list PACKAGE` shows the IDs, which may differ from the CVE",
+        "check --ledger; `quorate advisory list PACKAGE` shows the IDs",
     )
 }
 
@@ -139,8 +143,9 @@ fn unknown_advisory(session: &Session, id: &str) -> CliError {
 fn parse_package(url: &str) -> Result<Package, CliError> {
     let next = "write pkg:TYPE/NAME or pkg:TYPE/NAME@VERSION; `quorate advisory show ID` takes an ID";
     let package =
-        Package::parse(url).ok_or_else(|| CliError::usage(format!("{url} is not a package URL"), next))?;
-    let range = package.range().map_err(|error| CliError::usage(format!("{url}: {error}"), next))?;
+        Package::parse_with_range(url).map_err(|error| CliError::usage(format!("{url}: {error}"), next))?;
+    let package = package.ok_or_else(|| CliError::usage(format!("{url} is not a package URL"), next))?;
+    let range = package.range().ok().flatten();
     Ok(range.map_or(package, |range| range.package().clone()))
 }
 
@@ -151,7 +156,7 @@ fn distinct(mut ranges: Vec<StatedRange>) -> Vec<Range> {
     ranges.sort_by_cached_key(|it| (key(it), it.lifted_at.is_some(), std::cmp::Reverse(it.index)));
     ranges.dedup_by_key(|it| key(it));
     let convert = |StatedRange { stated, index, lifted_at, .. }| Range {
-        package: stated.range.package().to_string(),
+        package: stated.range.package().qualified_url(),
         versions: stated.range.versions(),
         url: stated.range.to_string(),
         status: stated.status.word(),
@@ -165,13 +170,14 @@ fn distinct(mut ranges: Vec<StatedRange>) -> Vec<Range> {
 }
 
 fn range_table(ranges: &[Range]) -> String {
-    let mut table = Table::new(["RANGE", "STATUS", "INDEX", "MODIFIED", "REASON"]);
+    let mut table = Table::new(["ADVISORY", "RANGE", "STATUS", "INDEX", "MODIFIED", "REASON"]);
     for range in ranges {
         let status = range
             .lifted_at
             .as_ref()
             .map_or_else(|| range.status.to_owned(), |at| format!("lifted at index {at}"));
         table.row([
+            &range.advisory,
             &range.url,
             &status,
             &range.index,

@@ -82,6 +82,8 @@ pub(super) struct Advisory {
     pub(super) package: String,
     pub(super) range: String,
     pub(super) incomparable: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) doubt: Option<String>,
     pub(super) status: &'static str,
     pub(super) recorded: Option<Authorship>,
     pub(super) reason: Option<String>,
@@ -183,7 +185,8 @@ impl Context<'_> {
             listed_in: Vec::new(),
             package: covered.package.to_string(),
             range: stated.range.to_string(),
-            incomparable: covered.is_incomparable,
+            incomparable: covered.doubt.is_some(),
+            doubt: covered.doubt.map(|doubt| doubt.to_string()),
             status: stated.status.word(),
             recorded: self.authors.of(covered.index),
             reason: Some(stated.reason.clone()).filter(|reason| !reason.is_empty()),

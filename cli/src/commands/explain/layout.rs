@@ -95,7 +95,11 @@ impl Page {
             Some(advisory.package.clone()).filter(|it| Some(it) != advisory.component.as_ref()),
         );
         self.field("  advisory", &advisory.id);
-        let doubt = if advisory.incomparable { ", with which its version cannot be compared" } else { "" };
+        let doubt = advisory
+            .doubt
+            .as_ref()
+            .map(|doubt| format!(", which covers it because {doubt}"))
+            .unwrap_or_default();
         self.field("  range", &format!("{}{doubt}", advisory.range));
         self.list("  recorded", advisory.recorded.iter().map(describe));
         self.list("  reason", advisory.reason.iter().map(|reason| format!("\"{reason}\"")));

@@ -35,7 +35,7 @@ type Searched = (Document, Vec<(Artifact, Subject)>);
 impl Request {
     pub(super) fn new(artifacts: &Artifacts, status: Status, claim: &Claim) -> Result<Self, CliError> {
         let mut request = Self { subjects: Vec::new(), artifacts: Vec::new(), advisories: BTreeSet::new() };
-        for artifact in artifacts.distinct() {
+        for artifact in artifacts.separate() {
             let first = request.subjects.len();
             if let Some(stated) = claim.range_of(artifact, status)? {
                 request.subjects.push(Subject::Range(stated.range));

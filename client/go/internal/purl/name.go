@@ -35,6 +35,8 @@ type name struct {
 	isOCI              bool
 	namespace, subpath []string
 	name               string
+	// cased has the namespace and the name as they were written, if the registry has names that differ only in case.
+	cased []string
 }
 
 func newName(path, subpath string) name {
@@ -47,7 +49,10 @@ func newName(path, subpath string) name {
 		// The module proxy writes an uppercase letter as "!" and the lowercase letter.
 		path = strings.ReplaceAll(path, "!", "")
 	}
-	parts := segments(path)
+	if slices.Contains([]string{"gem", "maven", "npm"}, n.ecosystem) {
+		n.cased = segments(strings.ReplaceAll(strings.TrimSpace(unescape(path)), "@", ""))
+	}
+	parts := segments(fold(path))
 	if slices.Contains([]string{"swift", "git", "github", "gitlab", "bitbucket"}, n.ecosystem) {
 		for i := range parts {
 			for strings.HasSuffix(parts[i], ".git") {
@@ -57,14 +62,14 @@ func newName(path, subpath string) name {
 	}
 	// Some tools append to the name what others write as the subpath.
 	length := min(len(parts), cmp.Or(map[string]int{"cocoapods": 1, "github": 2}[n.ecosystem], len(parts)))
-	if n.subpath = slices.Concat(parts[length:], segments(subpath)); length > 0 {
+	if n.subpath = slices.Concat(parts[length:], segments(fold(subpath))); length > 0 {
 		n.namespace, n.name = parts[:length-1], parts[length-1]
 	}
 	return n
 }
 
 func segments(path string) []string {
-	return slices.DeleteFunc(fields(fold(path), "/"), func(segment string) bool { return segment == "." || segment == ".." })
+	return slices.DeleteFunc(fields(path, "/"), func(segment string) bool { return segment == "." || segment == ".." })
 }
 
 var notAlphanumeric = regexp.MustCompile(`[^a-zA-Z0-9]`)
@@ -93,20 +98,36 @@ func hasPrefix(path, prefix []string) bool {
 	return slices.Equal(path[:min(len(path), len(prefix))], prefix)
 }
 
-// isCoveredBy reports whether a name with the same index denotes this package, or one that contains it.
-func (n name) isCoveredBy(untrusted name, major string) bool {
+// asScannersWriteIt widens a name to every package for which a scanner could have written it. Trivy writes npm's names in lowercase,
+// and Syft repeats the name of a jar that does not state its group.
+func (n name) asScannersWriteIt() name {
+	n.cased = nil
+	if n.ecosystem == "maven" && slices.Equal(n.namespace, []string{n.name}) {
+		n.namespace = nil
+	}
+	return n
+}
+
+// isCoveredBy reports whether a name denotes this package, or one that contains it. suffix is how the path of a Go module with this
+// package's version ends, and isImplied is whether the other name means that major version even without it.
+func (n name) isCoveredBy(named name, suffix string, isImplied bool) bool {
+	if n.index() != named.index() {
+		return false
+	}
 	if n.ecosystem != "golang" {
-		separators := ignoredSeparators[n.ecosystem]
-		return slices.Equal(fields(n.name, separators), fields(untrusted.name, separators)) && n.sharesNamespace(untrusted) &&
-			hasPrefix(n.subpath, untrusted.subpath)
+		separators, common := ignoredSeparators[n.ecosystem], min(len(n.cased), len(named.cased))
+		return slices.Equal(n.cased[len(n.cased)-common:], named.cased[len(named.cased)-common:]) &&
+			slices.Equal(fields(n.name, separators), fields(named.name, separators)) && n.sharesNamespace(named) &&
+			hasPrefix(n.subpath, named.subpath)
 	}
 	// Tools move the tail of a module's path into the subpath, or omit its major version. The index has compared the first segment.
+	ignoresSuffix := isImplied || !slices.Contains(append(n.module(), n.subpath...), suffix)
 	significant := func(path []string) []string {
-		return slices.DeleteFunc(path[1:], func(segment string) bool { return segment == "v"+major })
+		return slices.DeleteFunc(path[1:], func(segment string) bool { return ignoresSuffix && segment == suffix })
 	}
-	covering := significant(append(untrusted.module(), untrusted.subpath...))
+	path, covering := significant(append(n.module(), n.subpath...)), significant(append(named.module(), named.subpath...))
 	// A module with a longer path is a separate one, with its own versions.
-	return hasPrefix(significant(append(n.module(), n.subpath...)), covering) && len(significant(n.module())) <= len(covering)
+	return hasPrefix(path, covering) && len(significant(n.module())) <= len(covering) && !slices.Contains(path[len(covering):], suffix)
 }
 
 func (n name) sharesNamespace(other name) bool {
@@ -136,11 +157,6 @@ func (n name) plainNamespace() string {
 		return cmp.Or(distributionSynonyms[distribution], distribution)
 	case "npm":
 		return strings.TrimLeft(strings.Join(parts, "/"), "@")
-	case "maven":
-		// Syft repeats the name if a jar does not state its group.
-		if slices.Equal(parts, []string{n.name}) {
-			return ""
-		}
 	case "swift":
 		// Syft appends the name to the repository's URL, which already ends with it.
 		for len(parts) > 0 && parts[len(parts)-1] == n.name {

@@ -87,14 +87,18 @@ func (u URL) IndexName() string {
 func (u URL) Matches(untrusted URL) bool {
 	name, version := u.normalize()
 	otherName, otherVersion := untrusted.normalize()
-	return name.index() == otherName.index() && name.isCoveredBy(otherName, version.major()) && version.matches(otherVersion)
+	return name.isCoveredBy(otherName.asScannersWriteIt(), version.suffix, true) && version.matches(otherVersion)
 }
 
-// MatchesAnyVersion reports whether an untrust of the other URL would apply to this one if both had the same version.
-func (u URL) MatchesAnyVersion(other URL) bool {
+// IsNamedBy reports whether a range of the other URL's versions is about this package. A range that hasVersions may mean the major
+// version of a Go module even if it omits the suffix.
+func (u URL) IsNamedBy(other URL, hasVersions bool) bool {
 	name, version := u.normalize()
 	otherName, _ := other.normalize()
-	return name.index() == otherName.index() && name.isCoveredBy(otherName, version.major())
+	if strings.HasSuffix(fold(u.version), "incompatible") {
+		version.suffix = ""
+	}
+	return name.isCoveredBy(otherName, version.suffix, hasVersions)
 }
 
 // ImageDigest returns the hex digits of a pkg:oci or pkg:docker URL whose version is a SHA-256 digest, or "".

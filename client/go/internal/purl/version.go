@@ -12,11 +12,16 @@ var (
 	// Bundler appends a platform to the version of a gem.
 	gemPlatformPattern = regexp.MustCompile(
 		`(?s)^([^-]*)-(aarch64|arm|i386|i686|java|jruby|mingw|mswin|powerpc|ppc|riscv|s390|universal|x64|x86).*`)
-	goCommitPattern    = regexp.MustCompile(`^[0-9a-f]{12,}$`)
-	shortCommitPattern = regexp.MustCompile(`^[0-9a-f]{7,}$`)
-	goPreviewPattern   = regexp.MustCompile(`^([0-9.]*)(rc|beta)`)
-	pep440PartPattern  = regexp.MustCompile(`([^0-9]+)([0-9]*)`)
+	goCommitPattern     = regexp.MustCompile(`^[0-9a-f]{12,}$`)
+	shortCommitPattern  = regexp.MustCompile(`^[0-9a-f]{7,}$`)
+	goPreviewPattern    = regexp.MustCompile(`^([0-9.]*)(rc|beta)`)
+	pep440PartPattern   = regexp.MustCompile(`([^0-9]+)([0-9]*)`)
+	revisionPattern     = regexp.MustCompile(`^(.*)-([0-9]+)$`)
+	leadingZerosPattern = regexp.MustCompile(`(^|[^0-9])0+([0-9]+)`)
+	mavenWordPattern    = regexp.MustCompile(`[0-9]+|[^0-9.-]+`)
 )
+
+var mavenWords = map[string]string{"a": "alpha", "b": "beta", "m": "milestone", "cr": "rc", "ga": "0", "final": "0", "release": "0"}
 
 var pep440Labels = map[string]string{"alpha": "a", "beta": "b", "c": "rc", "pre": "rc", "preview": "rc", "r": "post", "rev": "post"}
 
@@ -26,6 +31,10 @@ type version struct {
 	epoch, text string
 	// commit is the commit ID, possibly abbreviated, for which the version stands.
 	commit string
+	// build is PyPI's local label or Bitnami's revision. A version without one stands for all of them.
+	build string
+	// suffix is how the path of a Go module with this version ends, such as v5.
+	suffix string
 }
 
 func newVersion(ecosystem, text, epoch string) version {
@@ -37,22 +46,39 @@ func newVersion(ecosystem, text, epoch string) version {
 	}
 	text = withoutPrefix(text, "v")
 	v := version{epoch: epoch}
+	if major, _, ok := strings.Cut(text, "."); ok && !slices.Contains([]string{"", "0", "1"}, parseEpoch(major)) {
+		v.suffix = "v" + parseEpoch(major)
+	}
 	// A plus sign becomes a space when a URL is decoded as a form.
 	switch withoutBuild := before(text, "+ "); ecosystem {
 	case "golang":
 		v.text = goVersion(withoutBuild)
 		v.commit = goCommitPattern.FindString(v.text[strings.LastIndexByte(v.text, '-')+1:])
 	case "pypi":
-		v.text = pep440(text)
+		v.text, v.build, _ = strings.Cut(pep440(text), "+")
+	case "bitnami":
+		if v.text = withoutBuild; revisionPattern.MatchString(v.text) {
+			parts := revisionPattern.FindStringSubmatch(v.text)
+			v.text, v.build = parts[1], withoutLeadingZeros(parts[2])
+		}
+		v.text = withShortRelease(v.text)
+	case "maven":
+		v.text = mavenVersion(text)
+	case "deb", "rpm", "apk":
+		v.text = leadingZerosPattern.ReplaceAllString(strings.ReplaceAll(text, " ", "+"), "$1$2")
+		v.text = strings.TrimSuffix(v.text, map[string]string{"deb": "-0", "apk": "-r0"}[ecosystem])
 	case "nuget", "composer":
 		v.text = withShortRelease(withoutBuild)
 	case "gem":
 		v.text = withShortRelease(gemPlatformPattern.ReplaceAllString(text, "$1"))
-	case "cargo", "npm":
-		v.text = withoutBuild
+	case "cargo", "npm", "hex", "julia", "vscode-extension":
+		v.text = withShortRelease(withoutBuild)
 	default:
 		if v.text = strings.ReplaceAll(text, " ", "+"); isRepository(ecosystem) {
 			v.commit = shortCommitPattern.FindString(v.text)
+		}
+		if v.commit == "" && (ecosystem == "github" || ecosystem == "swift") {
+			v.text = withShortRelease(withoutBuild)
 		}
 	}
 	return v
@@ -61,10 +87,22 @@ func newVersion(ecosystem, text, epoch string) version {
 func (v version) matches(other version) bool {
 	isSameCommit := v.commit != "" && other.commit != "" &&
 		(strings.HasPrefix(v.commit, other.commit) || strings.HasPrefix(other.commit, v.commit))
-	return (v.epoch == "" || other.epoch == "" || v.epoch == other.epoch) && (v.text == other.text || isSameCommit)
+	isSameRelease := v.text == other.text && (other.build == "" || v.build == other.build)
+	return (v.epoch == "" || other.epoch == "" || v.epoch == other.epoch) && (isSameRelease || isSameCommit)
 }
 
-func (v version) major() string { return before(releasePattern.FindString(v.text), ".") }
+// mavenVersion gives the same text to versions that differ in trailing zeros, or in the spelling of their qualifier.
+func mavenVersion(text string) string {
+	release := strings.TrimSuffix(releasePattern.FindString(text), ".")
+	words := mavenWordPattern.FindAllString(text[len(release):], -1)
+	for i, word := range words {
+		words[i] = cmp.Or(mavenWords[word], withoutLeadingZeros(word))
+	}
+	for len(words) > 0 && words[len(words)-1] == "0" {
+		words = words[:len(words)-1]
+	}
+	return strings.Join(append([]string{withShortRelease(release)}, words...), "-")
+}
 
 func withoutPrefix(text, prefix string) string {
 	if rest, ok := strings.CutPrefix(text, prefix); ok && rest != "" && '0' <= rest[0] && rest[0] <= '9' {

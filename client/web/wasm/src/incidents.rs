@@ -120,6 +120,7 @@ fn record_cause(component: Option<&str>, assessment: &Assessment) -> Value {
         reason: assessment.stated_reason.as_deref().unwrap_or_default(),
         index: assessment.decided_at.map(LogIndex::get),
         incomparable: false,
+        doubt: Value::Null,
         exception: Value::Null
     }
 }
@@ -136,7 +137,8 @@ fn range_cause(component: Option<&str>, found: &RangeMatch) -> Value {
         status: found.stated.status.word(),
         reason: found.stated.reason.as_str(),
         index: found.index.get(),
-        incomparable: found.is_incomparable,
+        incomparable: found.doubt.is_some(),
+        doubt: found.doubt.map(|doubt| doubt.to_string()),
         exception: exception
     }
 }

@@ -64,6 +64,11 @@ pub(super) fn deb_key(mut part: &str) -> Key {
     }
 }
 
+/// opam has the order of dpkg, without epochs and revisions.
+pub(super) fn opam_key(version: &str) -> Option<Key> {
+    (!version.is_empty() && consists_of(version, "-_+.~")).then(|| deb_key(version))
+}
+
 /// A tilde precedes the end, and then come a caret, words and numbers. Other characters only separate.
 pub(super) fn rpm_key(mut part: &str) -> Key {
     let mut key = Key::default();

@@ -21,6 +21,24 @@ impl Key {
         self
     }
 
+    /// Appends exactly `count` numbers from a text such as `1.2`, where missing ones are 0. Returns `None` for any other text.
+    pub(super) fn release(&mut self, text: &str, count: usize) -> Option<&mut Self> {
+        let mut numbers = text.split('.');
+        for _ in 0..count {
+            self.number(Some(numbers.next().unwrap_or("0")).filter(|number| is_number(number))?);
+        }
+        numbers.next().is_none().then_some(self)
+    }
+
+    /// The key of a version that consists only of numbers. It precedes every longer one that begins with it.
+    pub(super) fn of_numbers(text: &str, separators: &[char]) -> Option<Self> {
+        let mut key = Self::default();
+        for number in text.split(separators) {
+            key.number(Some(number).filter(|number| is_number(number))?);
+        }
+        Some(key)
+    }
+
     /// Appends a text that sorts before every longer text that begins with it.
     pub(super) fn text(&mut self, text: &str) -> &mut Self {
         self.0.extend_from_slice(text.as_bytes());

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use super::distribution::{self, Parts, deb_key, rpm_key};
 use super::key::{Key, MAX_VERSION_BYTES};
-use super::{apk, maven, pypi, semver};
+use super::{apk, composer, gem, maven, pypi, semver};
 use crate::error::{RangeError, excerpt};
 
 /// Orders two versions of an ecosystem. A missing epoch is 0, and a missing revision is the lowest usual one.
@@ -15,29 +15,71 @@ pub fn compare(ecosystem: &str, a: &str, b: &str) -> Option<Ordering> {
     Some(scheme.parse(a)?.compare(&scheme.parse(b)?))
 }
 
+/// Whether `version` is the release that `named` names. PyPI's local versions and Bitnami's revisions are builds of one release.
+pub fn is_same(ecosystem: &str, version: &str, named: &str) -> bool {
+    let Some(scheme) = Scheme::of(ecosystem) else { return false };
+    scheme.parse(version).zip(scheme.parse(named)).is_some_and(|(version, named)| {
+        let order = if scheme.is_distribution() { Version::compare } else { Version::compare_with_bound };
+        order(&version, &named).is_eq()
+    })
+}
+
+/// The ecosystem whose order applies to the bounds of an advisory, which can ask for that of SemVer.
+pub fn order_of(ecosystem: &str, is_semver: bool) -> &str {
+    match Scheme::of(ecosystem) {
+        _ if !is_semver => ecosystem,
+        // These read a version as their own tools write it.
+        Some(Scheme::Npm | Scheme::Cargo | Scheme::Go | Scheme::Tag | Scheme::Bitnami) => ecosystem,
+        _ => "semver",
+    }
+}
+
 /// An order of versions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Scheme {
     Npm,
     Cargo,
     Go,
-    /// SemVer, for an ecosystem that has another order or none that is known.
     Semver,
+    /// The tags of a repository, of which a partial one such as `v4` moves.
+    Tag,
+    Bitnami,
+    Pub,
+    Nuget,
+    Composer,
+    Gem,
     Pypi,
     Maven,
+    Cran,
+    Hackage,
+    Opam,
     Deb,
     Rpm,
     Apk,
 }
 
-/// Each scheme with its type in a `vers` string and an example of a version.
-const SCHEMES: [(Scheme, &str, &str); 9] = [
+/// Each type of `vers` string that has an order, with an example of a version.
+const SCHEMES: [(Scheme, &str, &str); 23] = [
     (Scheme::Npm, "npm", "1.2.3"),
     (Scheme::Cargo, "cargo", "1.2.3"),
     (Scheme::Go, "golang", "v1.2.3"),
     (Scheme::Semver, "semver", "1.2.3"),
+    (Scheme::Semver, "hex", "1.2.3"),
+    (Scheme::Semver, "julia", "1.2.3"),
+    (Scheme::Semver, "swift", "1.2.3"),
+    (Scheme::Semver, "vscode-extension", "1.2.3"),
+    (Scheme::Tag, "github", "v1.2.3"),
+    (Scheme::Bitnami, "bitnami", "1.2.3-4"),
+    (Scheme::Pub, "pub", "1.2.3+4"),
+    (Scheme::Nuget, "nuget", "1.2.3.4"),
+    (Scheme::Composer, "composer", "1.2.3-beta1"),
+    (Scheme::Gem, "gem", "1.2.3.rc1"),
     (Scheme::Pypi, "pypi", "1.2.3rc1"),
     (Scheme::Maven, "maven", "1.2.3-beta1"),
+    (Scheme::Cran, "cran", "1.2-3"),
+    (Scheme::Cran, "bioconductor", "1.2.3"),
+    (Scheme::Hackage, "hackage", "1.2.3.4"),
+    (Scheme::Opam, "opam", "1.2.3~rc1"),
     (Scheme::Deb, "deb", "1:1.2.3-4"),
     (Scheme::Rpm, "rpm", "1:1.2.3-4.el9"),
     (Scheme::Apk, "apk", "1.2.3-r4"),
@@ -48,8 +90,27 @@ impl Scheme {
         SCHEMES.iter().find(|(_, name, _)| *name == kind).map(|(scheme, ..)| *scheme)
     }
 
+    /// Whether a release has exactly three numbers.
     pub(crate) fn is_semver(self) -> bool {
-        matches!(self, Self::Npm | Self::Cargo | Self::Go | Self::Semver)
+        matches!(
+            self,
+            Self::Npm | Self::Cargo | Self::Go | Self::Semver | Self::Tag | Self::Bitnami | Self::Pub
+        )
+    }
+
+    /// The suffix that makes a release precede all of its prereleases.
+    pub(crate) fn earliest(self) -> &'static str {
+        match self {
+            Self::Npm | Self::Cargo | Self::Go | Self::Semver | Self::Tag | Self::Pub | Self::Nuget => "-0",
+            Self::Bitnami => "-0.0",
+            Self::Composer => "-dev",
+            Self::Gem => ".A",
+            Self::Pypi => ".dev0",
+            Self::Maven => "-alpha",
+            Self::Cran | Self::Hackage => "",
+            Self::Opam | Self::Deb | Self::Rpm => "~",
+            Self::Apk => "_alpha",
+        }
     }
 
     /// Whether packagers add revisions to the versions.
@@ -91,6 +152,15 @@ impl Scheme {
         let (upstream, revision) = match self {
             Self::Npm | Self::Cargo | Self::Semver => (semver::key(text)?, None),
             Self::Go => (semver::go_key(text)?, None),
+            Self::Tag => (semver::tag_key(text)?, None),
+            Self::Bitnami => semver::bitnami_keys(text)?,
+            Self::Pub => (semver::pub_key(text)?, None),
+            Self::Nuget => (semver::nuget_key(text)?, None),
+            Self::Composer => (composer::key(text)?, None),
+            Self::Gem => (gem::key(text)?, None),
+            Self::Cran => (Key::of_numbers(text, &['.', '-'])?, None),
+            Self::Hackage => (Key::of_numbers(text, &['.'])?, None),
+            Self::Opam => (distribution::opam_key(text)?, None),
             Self::Pypi => pypi::keys(text)?,
             Self::Apk => apk::keys(text)?,
             Self::Rpm => keys(distribution::split_rpm(text)?, rpm_key),
@@ -113,7 +183,7 @@ impl Scheme {
         match self {
             Self::Deb => deb_key(""),
             Self::Rpm => rpm_key(""),
-            Self::Apk => apk::revision_key(""),
+            Self::Apk | Self::Bitnami => apk::revision_key(""),
             _ => Key::default(),
         }
     }

@@ -15,6 +15,14 @@ const ASCENDING: &str = "
     deb 1.0~~ 1.0~ 1.0~rc1 1.0-0~1 1.0=0:1.00-0 1.0-1~bpo 1.0-1 1.0-1+b1 1.0A 1.0a 1.0+dfsg 1.0.1 1:0.1
     rpm 1.0~rc1 1.0=1_0 1.0-0.1.rc1 1.0-1 1.0-1.el9 1.0-10 1.0^git1 1.0A 1.0a 1.0.1 1:0.1
     apk 1.0_alpha 1.0_alpha2 1.0_rc1 1.0=1.0-r0 1.0-r2 1.0-r10 1.0_git1 1.0_p1 1.0a 1.0.0 1.01 1.010 1.02 1.1 1.10
+    gem 1.0.A 1.0.a.0.b 1.0.a=1.a.0 1.0.a.0.1 1.0.a1 1.0.pre.1=1.0-1 1.0.rc1 1=1.0.0=1.0-java 1.0.0.1 1.1 1.10
+    nuget 1.0.0-2 1.0.0-alpha=1.0-ALPHA 1.0.0-alpha.1 1.0=1.00.0.0+a 1.0.0.1 1.0.1
+    composer 1.0-dev 1.0-alpha1=1.0.0a1 1.0-beta-dev 1.0-beta 1.0-b2 1.0-beta10 1.0RC1 1=v1.0.0.0=1.0+a 1.0-p1=1.0-patch1 1.0.0.1
+    bitnami 1.0.0-rc1 1.0.0=1.0.0-0 1.0.0-2 1.0.0-10 1.0.1
+    pub 1.0.0-pre 1.0.0-pre+a 1.0.0 1.0.0+2 1.0.0+10 1.0.0+a
+    cran 0.9 0.75 1.0=1-0 1.0.0 1.0-1
+    hackage 1.0 1.0.0 1.0.0.1 1.10
+    opam 1.0~rc1 1.0 1.0-1 1.0.1 1.10
 ";
 
 #[test]
@@ -42,7 +50,9 @@ fn an_invalid_version_has_no_place_in_the_order() {
         ("deb", "v1.0 1.0- 1_0 1:2:a-: 99999999999999999999:1"),
         ("rpm", "sha256:ab 1.0/2"),
         ("apk", "1.0_foo 1.0-1 1.0ab 1.0-r"),
-        ("gem", "1.0"),
+        ("gem", "v1.0 1..0 1.0_a"),
+        ("composer", "dev-main 1.x-dev 1.0-foo 1.2.3.4.5"),
+        ("conan", "1.0"),
     ] {
         for version in versions.split(' ').chain(["", &long]) {
             assert_eq!(compare(ecosystem, version, "1"), None, "{ecosystem}: {version}");

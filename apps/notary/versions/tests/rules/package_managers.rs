@@ -1,6 +1,6 @@
-//! The orders of deb and rpm agree with the real tools on generated versions. `QUORATE_TEST_VERSIONS` sets their number.
+//! The orders agree with the real tools on generated versions. `QUORATE_TEST_VERSIONS` sets their number.
 //!
-//! The versions are sorted by this crate, and the tool compares each with the next. Both orders are transitive, so they then agree
+//! The versions are sorted by this crate, and the tool compares each with the next. The orders are transitive, so they then agree
 //! on every pair.
 
 use std::cmp::Ordering;
@@ -43,7 +43,15 @@ fn neighbours(ecosystem: &str, own_parts: &[&str]) -> Vec<(String, String, Order
             separator => format!("{start}{upstream}{separator}{revision}"),
         }
     };
-    let mut versions: Vec<String> = (0..count).map(|_| generate()).collect();
+    ascending(ecosystem, (0..count).map(|_| generate()).collect())
+}
+
+/// It adds the versions in `ECOSYSTEM.txt` of the directory `VERSION_LISTS`, if that is set.
+fn ascending(ecosystem: &str, mut versions: Vec<String>) -> Vec<(String, String, Ordering)> {
+    if let Ok(directory) = env::var("VERSION_LISTS") {
+        let real = std::fs::read_to_string(format!("{directory}/{ecosystem}.txt")).unwrap_or_default();
+        versions.extend(real.lines().filter(|it| compare(ecosystem, it, it).is_some()).map(str::to_owned));
+    }
     let order = |a: &String, b: &String| compare(ecosystem, a, b).unwrap();
     versions.sort_by(order);
     versions.windows(2).map(|pair| (pair[0].clone(), pair[1].clone(), order(&pair[0], &pair[1]))).collect()
@@ -88,4 +96,41 @@ fn rpm_agrees() {
             assert_eq!(*order, result.parse::<i8>().unwrap().cmp(&0), "{a} and {b}");
         }
     }
+}
+
+/// The command gets pairs of versions as its arguments, and prints -1, 0 or 1 for each.
+fn judge(ecosystem: &str, parts: &[&str], command: &[&str]) {
+    let mut random = Random(2);
+    let versions = (0..3000).map(|_| format!("1.{}{}", random.below(2), random.join(3, parts)));
+    let pairs = ascending(ecosystem, versions.filter(|it| compare(ecosystem, it, it).is_some()).collect());
+    let output = Command::new(command[0])
+        .args(&command[1..])
+        .args(pairs.iter().flat_map(|(a, b, _)| [a, b]))
+        .output()
+        .unwrap();
+    let results = String::from_utf8_lossy(&output.stdout);
+    assert!(pairs.len() > 500 && results.lines().count() == pairs.len(), "{ecosystem}: {output:?}");
+    for ((a, b, order), result) in pairs.iter().zip(results.lines()) {
+        assert_eq!(*order, result.parse::<i8>().unwrap().cmp(&0), "{ecosystem}: {a} and {b}");
+    }
+}
+
+#[test]
+#[ignore = "needs Ruby, Debian's Composer, pip, npm and Maven: make version-references"]
+fn the_package_managers_of_languages_agree() {
+    let ruby = "ARGV.each_slice(2) { |a, b| puts Gem::Version.new(a) <=> Gem::Version.new(b) }";
+    judge("gem", &[".0", ".1", ".10", "0", ".a", ".B", "rc", "-1", "-pre"], &["ruby", "-e", ruby]);
+    let php = r#"require "Composer/Semver/autoload.php"; $parser = new Composer\Semver\VersionParser();
+        foreach (array_chunk(array_slice($argv, 1), 2) as [$a, $b]) echo version_compare($parser->normalize($a), $parser->normalize($b)), "\n";"#;
+    judge("composer", &[".0", ".1", "2", "-dev", "-alpha", "b", "-RC", "-p", "-patch1"], &["php", "-r", php]);
+    let python = "import sys; from pip._vendor.packaging.version import Version; v = [*map(Version, sys.argv[1:])]\n\
+        for a, b in zip(v[::2], v[1::2]): print((a > b) - (a < b))";
+    judge("pypi", &[".0", ".1", "2", "a", "rc1", ".post1", ".dev0", "-1", "+x"], &["python3", "-c", python]);
+    let node = "const root = require('child_process').execSync('npm root -g').toString().trim(), v = process.argv.slice(1)
+        const semver = require(root + '/npm/node_modules/semver'), full = it => it.replace(/^\\d+\\.\\d+(?![.\\d])/, '$&.0')
+        for (let i = 0; i < v.length; i += 2) console.log(String(semver.compare(full(v[i]), full(v[i + 1]), true)))";
+    judge("npm", &[".1", ".10", "-a", "-B", "-2", ".rc"], &["node", "-e", node]);
+    let maven = r#"java -cp "$(mvn -v | sed -n 's/^Maven home: //p')/lib/*" org.apache.maven.artifact.versioning.ComparableVersion "$@" |
+        awk '/^ / && ++n % 2 { print ($2 == "<" ? -1 : $2 == ">") }'"#;
+    judge("maven", &[".0", ".1", "0", "-alpha", "-rc1", "-SNAPSHOT", "-sp"], &["sh", "-c", maven, "sh"]);
 }

@@ -2,7 +2,7 @@
 
 use std::ops::Bound::{Excluded, Included, Unbounded};
 
-use quorate_versions::{Coverage, Range, RangeError, is_range};
+use quorate_versions::{Coverage, Doubt, Range, RangeError, is_range};
 
 use crate::package_managers::Random;
 
@@ -14,13 +14,15 @@ fn rows<const N: usize>(table: &str) -> impl Iterator<Item = [&str; N]> {
     })
 }
 
-/// `versions` are separated by spaces. A version begins with `-` if it is outside, and with `?` if it is incomparable.
+/// `versions` are separated by spaces. A version begins with `-` if it is outside, with `?` if it is incomparable, and with `:`
+/// if only its missing epoch leaves that open.
 fn check(ecosystem: &str, range: &Range, versions: &str) {
     check_round_trips(ecosystem, range);
     for version in versions.split(' ') {
         let (expected, version) = match version.split_at(1) {
             ("-", version) => (Coverage::Outside, version),
-            ("?", version) => (Coverage::Incomparable, version),
+            ("?", version) => (Coverage::Doubtful(Doubt::Version), version),
+            (":", version) => (Coverage::Doubtful(Doubt::Epoch), version),
             _ => (Coverage::Inside, version),
         };
         assert_eq!(range.coverage(version), expected, "{version} in {}", range.as_vers());
@@ -71,14 +73,20 @@ fn typed_ranges_are_stored_with_their_meaning() {
         deb     5.6.1,5.6.0                 5.6.0|5.6.1                  5.6.0-0.2 1:5.6.1-1 -5.6.10-1
         deb     >5.6.1                      >5.6.1                       -5.6.1-1 5.6.2-1
         deb     >=2.0,<3.0                  >=2.0~|<3.0                  2.0~rc1-1 1:2.5-1 -1:1.0-1 -1:3.0-1
-        deb     >=1:2.0.0,<1:3.0            >=1:2.0.0|<1:3.0             1:2.5-1 2.5-1 -0:2.5-1 -2:2.5-1 -3.1-1
+        deb     >=1:2.0.0,<1:3.0            >=1:2.0.0|<1:3.0             1:2.5-1 :2.5-1 -0:2.5-1 -2:2.5-1 -3.1-1
         deb     >=9.0.0                     >=9.0.0                      1:1.0-1 -1.0-1
         rpm     <=5.6.1                     <=5.6.1                      5.6.1-3.fc40 -5.6.1^git1-1
         rpm     >=1.0-3,<1.0-5              >=1.0-3|<1.0-5               1.0-4.el9 -1.0-2 ?1.0 -1.1
         apk     1.2.x                       >=1.2_alpha|<1.3_alpha       1.2_rc1-r0 1.2.9-r3 -1.3_rc1-r0
         apk     =5.6.1                      5.6.1                        5.6.1-r2 -5.6.1_p1-r0
-        gem     1.1, ==1.0 || 1.x           1.0|1.1|1.x                  1.0 -1.2 ?
-        gem     *                           *                            anything
+        gem     ~> 1.4                      >=1.4.A|<2.A                 1.4.0.rc1 1.9-java -2.0.0.alpha
+        nuget   [1.0.0,2.0)                 >=1.0.0|<2.0                 1.9.9.9 2.0.0-RC1 -2.0.0.0
+        composer  ~1.2                      >=1.2-dev|<2-dev             v1.9.0 -2.0.0-beta1 ?dev-main ?1.x-dev
+        github  <46.0.1                     <46.0.1                      v45 v46.0.0 -v47 ?v46 ?main ?1234567
+        github  vers:github/0a1b2c3         0a1b2c3                      0a1b2c3 -4d5e6f7 -v1
+        bitnami  >=16.0.0,<16.4.0           >=16.0.0|<16.4.0             16.0.0-3 16.4.0-rc1 -16.4.0-0 -16.4.0-3
+        conan   1.1, ==1.0 || 1.x           1.0|1.1|1.x                  1.0 -1.2 ?
+        conan   *                           *                            anything
     ";
     for [ecosystem, typed, stored, versions] in rows(table) {
         let range = Range::parse(ecosystem, typed).unwrap();
@@ -106,12 +114,12 @@ fn a_range_with_no_single_meaning_is_refused_with_advice() {
         pypi    2.0..2.15               or a list
         npm     [1.0.0,2.0.0]           brackets are for Maven
         pypi    ~=1                     both bounds
-        maven   [2.0,2.15               Maven range
+        maven   [2.0,2.15               in brackets
         maven   >=1.x                   '1.*' for a series
         deb     <2.0 || <1:1.0          overlap
-        gem     <1.0                    order of gem versions is not known
-        gem     1.*                     order of gem versions is not known
-        gem     vers:gem/<1.0           order of gem versions is not known
+        conan   <1.0                    order of conan versions is not known
+        conan   1.*                     order of conan versions is not known
+        conan   vers:conan/<1.0           order of conan versions is not known
         npm     vers:pypi/<1.0          begin it with vers:npm/
         npm     vers:npm/<2.0|>=1.0     must ascend
         npm     vers:npm/>1.0|>2.0      must alternate
@@ -152,7 +160,7 @@ fn an_interval_of_an_advisory_follows_the_ecosystem_exactly() {
         ("maven", false, Included("2.0"), Excluded("2.15"), "maven/>=2.0|<2.15", "-2.0-beta9 2.0"),
         ("npm", true, Included("0"), Included("1.2"), "npm/<=1.2", "0.0.0-a 1.2.0 -1.2.1"),
         ("deb", false, Unbounded, Included("5.6.1"), "deb/<=0:5.6.1-0", "5.6.1 -5.6.1-1 -1:1.0"),
-        ("deb", false, Included("0"), Excluded("1:2.0-1"), "deb/<1:2.0-1", "1:1.0-1 3.0-1 -1:3.0-1"),
+        ("deb", false, Included("0"), Excluded("1:2.0-1"), "deb/<1:2.0-1", "1:1.0-1 1.0-1 :3.0-1 -1:3.0-1"),
         ("rpm", false, Excluded("1.0"), Unbounded, "rpm/>0:1.0-", "1.0-0 -0.9-1"),
         ("apk", false, Unbounded, Included("1.0"), "apk/<=1.0-r0", "1.0-r0 -1.0-r1"),
         (
@@ -164,14 +172,17 @@ fn an_interval_of_an_advisory_follows_the_ecosystem_exactly() {
             "2.0.0-a -2.0.0 ?1.0.0.1",
         ),
         ("gem", false, Included("0"), Unbounded, "gem/*", "1"),
-        ("gem", false, Included("1.a"), Included("1.a"), "gem/1.a", "1.a -1"),
+        ("conan", false, Included("1.a"), Included("1.a"), "conan/1.a", "1.a -1"),
     ] {
         let range = Range::interval(ecosystem, semver, lower, upper).unwrap();
         assert_eq!(range.as_vers(), format!("vers:{stored}"));
         check(ecosystem, &range, versions);
     }
     assert_eq!(Range::interval("npm", true, Included("1.0.0"), Excluded("1.0.0")), Err(RangeError::Empty));
-    assert!(matches!(Range::interval("gem", false, Unbounded, Excluded("1")), Err(RangeError::Unordered(_))));
+    assert!(matches!(
+        Range::interval("conan", false, Unbounded, Excluded("1")),
+        Err(RangeError::Unordered(_))
+    ));
 }
 
 #[test]
@@ -197,7 +208,8 @@ fn large_ranges_work_up_to_the_limits() {
 
 #[test]
 fn whatever_is_accepted_can_be_stored_and_typed_again() {
-    let ecosystems = ["npm", "golang", "pypi", "maven", "deb", "rpm", "apk", "gem"];
+    let ecosystems =
+        ["npm", "golang", "pypi", "maven", "deb", "rpm", "apk", "gem", "conan", "nuget", "bitnami", "github"];
     let starts = ["", "", "<", "<=", ">", ">=", "=", "!=", "^", "~", "~=", "[", "(", "v", "1:"];
     let parts =
         [".0", ".1", ".9", ".x", ".*", "-1", "-rc", "a", "~", "+b", "!", ".", "%", "é", ")", "]", "-r0"];

@@ -24,6 +24,11 @@ fn explanation(ecosystem: &str, a: &str, b: &str) -> Option<&'static str> {
         ("maven", ..) if has_dotted_qualifier(a) || has_dotted_qualifier(b) => {
             Some("since 3.8.7, Maven reads .RC1 as -RC1")
         }
+        ("composer", ..)
+            if (a, b) == ("1.0.0", "1.0") || [a, b].iter().any(|it| it.contains(['-', 'A', 'R'])) =>
+        {
+            Some("Composer adds missing zeros and folds the case of a stability before it compares")
+        }
         _ => None,
     }
 }
@@ -64,6 +69,12 @@ fn osv_scalibr_agrees() {
         ("debian", "deb"),
         ("redhat", "rpm"),
         ("alpine", "apk"),
+        ("nuget", "nuget"),
+        ("rubygems", "gem"),
+        ("packagist", "composer"),
+        ("cran", "cran"),
+        ("hackage", "hackage"),
+        ("pub", "pub"),
     ] {
         let read = |kind| {
             fs::read_to_string(directory("OSV_SCALIBR", &format!("semantic/testdata/{name}-{kind}.txt")))
