@@ -29,7 +29,10 @@ pub(crate) struct Position {
     /// Whether the last event has no line ending.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) is_cut: bool,
-    /// The rotated file before this one.
+    /// Whether the events of the batch are late lines of a rotated file, and so not those before `end`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) is_late: bool,
+    /// The rotated file before this one, with the length that was read.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) previous: Option<Stamp>,
     #[serde(default, skip_serializing_if = "is_default")]
@@ -67,7 +70,8 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 impl Position {
     /// The position of one batch with the lines of both, if they are adjacent in one file.
     pub(crate) fn join(self, next: Self) -> Option<Self> {
-        ((self.inode, self.end) == (next.inode, next.start)).then_some(Self { start: self.start, ..next })
+        ((self.inode, self.end, self.is_late) == (next.inode, next.start, next.is_late))
+            .then_some(Self { start: self.start, ..next })
     }
 
     /// Moves past a line.

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::late::LeftFiles;
 use super::listing::Listing;
 use super::locate::{Doubt, Search};
-use super::log_file::{Identity, LogFile, Progress};
+use super::log_file::{Identity, LogFile, Progress, SHORT};
 use super::plan::{self, Action, Plan};
 use super::resume::{Committed, Evidence, Saved};
 use super::rotation::Rotation;
@@ -60,8 +61,7 @@ pub(super) struct Follower {
     /// The events before a stored position, until its file is open.
     committed: Vec<Committed>,
     current: Option<Current>,
-    /// The file before `current`, which is watched for late writes.
-    left: Option<LogFile>,
+    left: LeftFiles,
     /// When no file was last known to have gone unseen.
     watched_at: Option<Duration>,
     awaited: Option<(Awaited, Duration)>,
@@ -84,7 +84,8 @@ impl Follower {
         splits_lines: bool,
         saved: Option<Saved>,
     ) -> Self {
-        let (position, committed) = saved.map(|saved| (saved.position, saved.events)).unzip();
+        let (position, committed) =
+            saved.map(|saved| (Position { is_late: false, ..saved.position }, saved.events)).unzip();
         Self {
             output: Output::default(),
             rotation,
@@ -93,7 +94,7 @@ impl Follower {
             position,
             committed: committed.unwrap_or_default(),
             current: None,
-            left: None,
+            left: LeftFiles::default(),
             watched_at: None,
             awaited: None,
             idle: None,
@@ -103,7 +104,9 @@ impl Follower {
 
     /// `output` is valid after an error too.
     pub(super) fn step(&mut self, now: Duration) -> Result<Step, Error> {
-        self.check_left()?;
+        if self.read_late_lines()? {
+            return Ok(Step::Now);
+        }
         if let Some(Current { file, lines, is_truncated: is_truncated @ false, .. }) = &mut self.current {
             let is_live = self.rotation.is_live(file.identity);
             let progress = file.read(&mut self.buffer).map_err(Error::read(&file.path))?;
@@ -175,7 +178,7 @@ impl Follower {
             Action::Learn(scheme) => self.rotation.learn(scheme),
             Action::Stay => return self.rest(listing, now),
             Action::Continue { file, previous, is_original } => {
-                self.check_previous(&listing);
+                self.reopen_previous(&listing, file.identity);
                 self.enter(*file, previous, is_original);
             }
             Action::Leave { finished, next: Some(next), is_newest } => {
@@ -303,6 +306,12 @@ impl Follower {
         if self.options.follow || (has_partial && !self.has_waited(Awaited::LineEnding, GRACE, now)) {
             return Ok(Step::Later);
         }
+        if self.left.has_partial() {
+            let path = self.rotation.path().display();
+            self.output.warnings.push(format!(
+                "the last line of a rotated file of {path} has no line ending, so it is left for the next run"
+            ));
+        }
         let Some(Current { file, .. }) = self.current.as_ref().filter(|_| has_partial) else {
             return Ok(Step::Never);
         };
@@ -322,6 +331,8 @@ impl Follower {
 
     /// Goes on in `file`, whose offset is the one that was reached.
     fn enter(&mut self, file: LogFile, previous: Option<Stamp>, is_original: bool) {
+        self.left.remove(file.identity);
+        let previous = previous.map(|stamp| self.left.as_read(stamp));
         let position = self.position.get_or_insert_default();
         (position.inode, position.created_ns) = (file.identity.inode, file.identity.created_ns);
         (position.modified_ns, position.previous) = (file.modified_ns, previous);
@@ -342,8 +353,9 @@ impl Follower {
             // The log file has the position's inode, but no longer its lines.
             if current.is_truncated {
                 self.position = None;
+            } else if !current.file.is_compressed() {
+                self.left.add(current.file, self.splits_lines);
             }
-            self.left = (!current.is_truncated).then_some(current.file);
         }
         self.finish(finished);
         Ok(())
@@ -383,36 +395,46 @@ impl Follower {
         }
     }
 
-    /// Lines that are added to a file after it was left cannot be appended in order.
-    fn check_left(&mut self) -> Result<(), Error> {
-        let Some(left) = &self.left else { return Ok(()) };
-        let has_grown = left.has_grown().map_err(Error::read(&left.path))?;
-        let (offset, is_removed) = (left.offset, left.is_removed().map_err(Error::read(&left.path))?);
-        if has_grown {
-            self.warn_of_late_lines(offset);
+    /// Returns whether a file that was left has changed. Its lines need a position to be committed with, so they wait for the first line
+    /// of the current file.
+    fn read_late_lines(&mut self) -> Result<bool, Error> {
+        let Some(position) = self.position.as_mut().filter(|it| it.end > 0 && self.current.is_some()) else {
+            return Ok(false);
+        };
+        let mut late = Vec::new();
+        let Some(identity) = self.left.read(&mut self.buffer, &mut late)? else { return Ok(false) };
+        for lines in late.chunks(CHUNK_EVENTS) {
+            if let Some(previous) = position.previous.as_mut().filter(|it| Identity::of_stamp(it) == identity)
+            {
+                let length = lines.last().map_or(previous.length, |line| line.end % SHORT);
+                *previous = Stamp { length, ..self.left.as_read(*previous) };
+            }
+            let stored = Position { start: position.end, is_late: true, ..*position };
+            self.output.chunks.push(Chunk::new(lines, Some(stored)));
         }
-        if has_grown || is_removed {
-            self.left = None;
-        }
-        Ok(())
+        Ok(true)
     }
 
-    fn check_previous(&mut self, listing: &Listing) {
+    /// After a restart, watches the file before `current` again.
+    fn reopen_previous(&mut self, listing: &Listing, current: Identity) {
         let Some(position) = self.position.filter(|_| self.current.is_none()) else { return };
         // One that was created later is a copy, which may have been incomplete.
         let Some(previous) = position.previous.filter(|it| it.created_ns <= position.created_ns) else {
             return;
         };
-        let mut same = listing.rotated().iter().filter(|entry| entry.is_certainly(&previous));
-        if same.any(|entry| entry.is_unchanged(&previous).is_ok_and(|is_unchanged| !is_unchanged)) {
-            self.warn_of_late_lines(previous.length);
+        let Some(index) = listing.rotated().iter().position(|entry| entry.is_certainly(&previous)) else {
+            return;
+        };
+        // A file that now follows the current one was emptied and used again.
+        let is_older = listing.files[index + 1..].iter().any(|entry| entry.identity == current);
+        let entry = &listing.files[index];
+        let is_watched = is_older && self.left.reopen(entry, &previous, self.splits_lines);
+        if !is_watched && entry.is_unchanged(&previous).is_ok_and(|is_unchanged| !is_unchanged) {
+            self.output.warnings.push(format!(
+                "a rotated file of {} was changed after the next file was begun; its lines after byte {} may be missing",
+                self.rotation.path().display(),
+                previous.length
+            ));
         }
-    }
-
-    fn warn_of_late_lines(&mut self, offset: u64) {
-        self.output.warnings.push(format!(
-            "a rotated file of {} was written to after the next file was begun; its lines after byte {offset} are missing",
-            self.rotation.path().display()
-        ));
     }
 }

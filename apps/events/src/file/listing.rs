@@ -76,7 +76,7 @@ impl Entry {
 
     /// Without creation times this proves little, because inodes are reused.
     pub(super) fn has_identity_of(&self, stamp: &Stamp) -> bool {
-        (self.identity.inode, self.identity.created_ns) == (stamp.inode, stamp.created_ns)
+        self.identity == Identity::of_stamp(stamp)
     }
 
     pub(super) fn is_certainly(&self, stamp: &Stamp) -> bool {

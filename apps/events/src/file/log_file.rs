@@ -11,6 +11,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use flate2::read::MultiGzDecoder;
 
+use crate::position::Stamp;
+
 /// The number of bytes that are compared at the start and before the offset.
 const WINDOW: usize = 4_096;
 /// The modulus of the length in a gzip file.
@@ -46,6 +48,10 @@ pub(super) struct LogFile {
 impl Identity {
     pub(super) fn of(metadata: &Metadata) -> Self {
         Self { inode: metadata.ino(), created_ns: nanoseconds(metadata.created()) }
+    }
+
+    pub(super) const fn of_stamp(stamp: &Stamp) -> Self {
+        Self { inode: stamp.inode, created_ns: stamp.created_ns }
     }
 }
 
@@ -101,7 +107,11 @@ impl LogFile {
     }
 
     pub(super) fn has_grown(&self) -> io::Result<bool> {
-        Ok(self.gzip.is_none() && self.file.metadata()?.len() > self.offset)
+        Ok(self.file.metadata()?.len() > self.offset)
+    }
+
+    pub(super) const fn is_compressed(&self) -> bool {
+        self.gzip.is_some()
     }
 
     /// Only Linux tells, and only about the processes that the caller may inspect.

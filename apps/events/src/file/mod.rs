@@ -4,12 +4,14 @@
 //!
 //! * `rotation` finds the files of a log, and `listing` orders them by what their `names` say.
 //! * `resume` compares a `log_file` with what was read, `locate` finds a position in a listing, and `plan` chooses the next file.
-//! * `follower` reads files and carries out plans. `append` runs it from the position that `stored` loads.
+//! * `follower` reads files and carries out plans, and `late` reads on in those that it has left.
+//! * `append` runs the follower from the position that `stored` loads.
 
 mod append;
 mod follower;
 #[cfg(feature = "fuzzing")]
 mod fuzz;
+mod late;
 mod listing;
 mod locate;
 mod log_file;

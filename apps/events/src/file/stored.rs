@@ -73,7 +73,7 @@ async fn batch(
     Ok((written, operations.into_iter().map(committed).collect()))
 }
 
-/// Returns `None` for a deletion. The events of a finished file are in an earlier transaction.
+/// Returns `None` for a deletion. After a file was finished, or after late lines, the events are in an earlier transaction.
 async fn with_events(
     ledger: &Ledger,
     key: &Key,
@@ -85,14 +85,16 @@ async fn with_events(
     }
     let value = |written: &OperationRecord| parse(key, written.value.as_ref().map(|it| &it.value[..]));
     let mut position = value(&written)?;
+    if position.is_late {
+        events.clear();
+    }
     for _ in 0..EMPTY_BATCHES {
         let Some(index) = written.prev_index.filter(|_| events.is_empty() && position.end > 0) else { break };
         let Some((earlier, its_events)) = if_readable(batch(ledger, key, index).await)? else { break };
-        match value(&earlier) {
-            Ok(it) if (it.end, it.lengths) == (position.end, position.lengths) => position.start = it.start,
-            _ => break,
-        }
-        (written, events) = (earlier, its_events);
+        let is_same = |it: &Position| (it.end, it.lengths) == (position.end, position.lengths);
+        let Some(same) = value(&earlier).ok().filter(is_same) else { break };
+        position.start = same.start;
+        (written, events) = (earlier, if same.is_late { Vec::new() } else { its_events });
     }
     Ok(Some(Saved { position, events }))
 }

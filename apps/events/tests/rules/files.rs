@@ -216,7 +216,7 @@ async fn an_unfinished_line_is_held_back_while_its_file_is_open() {
 }
 
 #[tokio::test]
-async fn a_missing_rotated_file_and_late_lines_are_reported() {
+async fn a_missing_rotated_file_is_reported() {
     let stream = Stream::new().await;
     let logs = Logs::new("0\n");
     append(&stream, &logs.options()).await.unwrap();
@@ -231,10 +231,51 @@ async fn a_missing_rotated_file_and_late_lines_are_reported() {
     }
     append(&stream, &logs.options()).await.unwrap();
     assert_eq!(stream.text().await, numbers(0..4));
+}
 
-    logs.extend("app.log.1", "late\n");
+#[tokio::test]
+async fn late_lines_arrive_once_with_and_without_a_restart() {
+    let stream = Stream::new().await;
+    let logs = Logs::new("0\n");
+    let rotate = |first_line| {
+        if logs.path("app.log.1").exists() {
+            logs.rename("app.log.1", "app.log.2");
+        }
+        logs.rename("app.log", "app.log.1");
+        logs.write("app.log", first_line);
+    };
+    let producer = async {
+        stream.wait_for_numbers(1).await;
+        rotate("1\n");
+        stream.wait_for_numbers(2).await;
+        logs.extend("app.log.1", "2\n");
+        stream.wait_for_numbers(3).await;
+        rotate("3\n");
+        stream.wait_for_numbers(4).await;
+        logs.extend("app.log.2", "4\n");
+        stream.wait_for_numbers(5).await;
+        logs.extend("app.log.1", &format!("{}60", numbers(5..600)));
+        stream.wait_for_numbers(600).await;
+        stream.stop.send_replace(true);
+        Ok(())
+    };
+    let file = FileOptions { follow: true, ..logs.options() };
+    tokio::try_join!(append(&stream, &file), producer).unwrap();
+    stream.stop.send_replace(false);
+
+    // The last batch has late lines, which must not be mistaken for the end of the current file.
+    assert_eq!(append(&stream, &logs.options()).await.unwrap().events, 0);
+    stream.wait_for_warning("left for the next run").await;
+    logs.extend("app.log.1", "0\n601\n");
+    logs.extend("app.log", "602\n");
+    for expected in [3, 0] {
+        assert_eq!(append(&stream, &logs.options()).await.unwrap().events, expected);
+    }
+    assert_eq!(stream.text().await, numbers(0..603));
+
+    logs.write("app.log.1", "x");
     append(&stream, &logs.options()).await.unwrap();
-    stream.wait_for_warning("after byte 2 are missing").await;
+    stream.wait_for_warning("may be missing").await;
 }
 
 #[tokio::test]
