@@ -26,6 +26,8 @@ import (
 type provider struct {
 	*httptest.Server
 	key ed25519.PrivateKey
+	// method is the only way in which it accepts the secret.
+	method string
 
 	mu                 sync.Mutex
 	refreshToken       string
@@ -36,15 +38,20 @@ func (p *provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	encode, isRefresh := base64.RawURLEncoding.EncodeToString, r.FormValue("grant_type") == "refresh_token"
+	secret := r.FormValue("client_secret")
+	if p.method == "client_secret_basic" {
+		_, secret, _ = r.BasicAuth()
+	}
 	var response map[string]any
 	switch {
 	case r.URL.Path == "/keys":
 		response = map[string]any{"keys": []any{map[string]string{"kty": "OKP", "crv": "Ed25519", "x": encode(p.key[32:])}}}
 	case r.Method == http.MethodGet:
 		response = map[string]any{"issuer": p.URL, "jwks_uri": p.URL + "/keys", "token_endpoint": p.URL + "/oauth/token"}
+		response["token_endpoint_auth_methods_supported"] = []string{p.method}
 	case r.URL.Path == "/oauth/authorize_device":
 		response = map[string]any{"device_code": "d", "user_code": "u", "verification_uri": p.URL}
-	case r.FormValue("client_secret") != "made-up" || (isRefresh && r.FormValue("refresh_token") != p.refreshToken):
+	case secret != "made-up" || (isRefresh && r.FormValue("refresh_token") != p.refreshToken):
 		p.refused++
 		response = map[string]any{"error": "invalid_grant"}
 	default:
@@ -76,9 +83,15 @@ func editState(t *testing.T, home string, changes map[string]any) (state map[str
 }
 
 func TestALoginIsRenewedOnceAndChoosesItsPrincipal(t *testing.T) {
+	for _, method := range []string{"client_secret_post", "client_secret_basic"} {
+		t.Run(method, func(t *testing.T) { testRenewal(t, method) })
+	}
+}
+
+func testRenewal(t *testing.T, method string) {
 	c, direct := newLedger(t)
 	_, key, _ := ed25519.GenerateKey(nil)
-	p := &provider{key: key}
+	p := &provider{key: key, method: method}
 	p.Server = httptest.NewServer(p)
 	defer p.Close()
 	name, secret := direct.Name(), writeFile(t, "secret", []byte("made-up\n"))

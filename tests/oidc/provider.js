@@ -108,10 +108,16 @@ async function confirm(accountId, userCode) {
 // With the variable ISSUER, it runs behind the proxy of company.js.
 provider.proxy = 'ISSUER' in process.env
 const serve = provider.callback()
+let hasFailed = false
 server.on('request', async (request, response) => {
   const asked = new URL(request.url, url)
   if (asked.pathname !== '/actions') return serve(request, response)
   const known = request.headers.authorization === 'Bearer job'
+  // GitHub's token service fails now and then, so this one fails the first request of a job.
+  if (known && !hasFailed) {
+    hasFailed = true
+    return response.writeHead(503).end()
+  }
   response.writeHead(known ? 200 : 401, { 'content-type': 'application/json' })
   response.end(known ? JSON.stringify({ value: await token('team/app', asked.searchParams.get('audience')) }) : '{}')
 })

@@ -22,6 +22,17 @@ pub enum HttpError {
     Json(serde_json::Error),
 }
 
+impl HttpError {
+    /// Whether the same request may succeed soon.
+    pub(crate) fn is_transient(&self) -> bool {
+        match self {
+            Self::Request(error) => !error.is_builder() && !error.is_redirect(),
+            Self::Status(status) => status.is_server_error() || *status == StatusCode::TOO_MANY_REQUESTS,
+            Self::TooLarge | Self::Json(_) => false,
+        }
+    }
+}
+
 impl From<reqwest::Error> for HttpError {
     fn from(error: reqwest::Error) -> Self {
         Self::Request(error.without_url())

@@ -37,6 +37,8 @@ pub(super) struct Metadata {
     device_authorization_endpoint: Option<String>,
     #[serde(default)]
     scopes_supported: Vec<String>,
+    #[serde(default)]
+    token_endpoint_auth_methods_supported: Vec<String>,
 }
 
 struct DeviceFlow {
@@ -78,6 +80,13 @@ impl Metadata {
         self.device_authorization_endpoint.clone().or_else(of_gitlab)
     }
 
+    /// The body is preferred, because Google documents only that, and providers that list no methods accept it.
+    fn needs_basic(&self) -> bool {
+        let is_listed =
+            |method: &str| self.token_endpoint_auth_methods_supported.iter().any(|it| it == method);
+        is_listed("client_secret_basic") && !is_listed("client_secret_post")
+    }
+
     pub(super) fn scopes(&self, configured: &str) -> Vec<String> {
         let is_supported = |scope: &&str| self.scopes_supported.iter().any(|known| known == scope);
         let mut scopes: Vec<&str> = match configured.is_empty() {
@@ -103,6 +112,7 @@ impl DeviceFlow {
             scopes: metadata.scopes(&provider.scopes),
             transport: Transport::new()?,
             registration: Registration {
+                client_secret_basic: metadata.needs_basic(),
                 token_endpoint: metadata.token_endpoint,
                 client_id: provider.client_id.clone(),
                 client_secret: provider.client_secret.clone(),
@@ -169,6 +179,7 @@ mod tests {
             issuer: String::new(),
             token_endpoint: token_endpoint.to_owned(),
             device_authorization_endpoint: None,
+            token_endpoint_auth_methods_supported: Vec::new(),
             scopes_supported: ["api", "email", "openid"].map(str::to_owned).into(),
         }
     }

@@ -53,14 +53,20 @@ pub(super) struct Registration {
     pub(super) client_id: String,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(super) client_secret: String,
+    /// Whether the secret is sent in the header `Authorization`, and not in the body.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) client_secret_basic: bool,
 }
 
 impl Registration {
     pub(super) fn client(&self) -> Result<OAuthClient, ProviderError> {
         let client = Client::new(ClientId::new(self.client_id.clone()))
             .set_token_uri(TokenUrl::from_url(endpoint(&self.token_endpoint)?))
-            // Google documents only this method, and the other providers accept it.
-            .set_auth_type(AuthType::RequestBody);
+            .set_auth_type(if self.client_secret_basic {
+                AuthType::BasicAuth
+            } else {
+                AuthType::RequestBody
+            });
         Ok(match self.client_secret.is_empty() {
             true => client,
             false => client.set_client_secret(ClientSecret::new(self.client_secret.clone())),

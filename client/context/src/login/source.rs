@@ -13,6 +13,9 @@ use super::error::LoginError;
 use super::refresh::Refresh;
 use crate::{http, variables};
 
+/// GitHub's own toolkit repeats the request too, because one failure would fail the job.
+const GITHUB_RETRY_DELAYS: [Duration; 3] =
+    [Duration::from_millis(200), Duration::from_secs(1), Duration::from_secs(3)];
 const GITHUB_URL: &str = "ACTIONS_ID_TOKEN_REQUEST_URL";
 const GITHUB_TOKEN: &str = "ACTIONS_ID_TOKEN_REQUEST_TOKEN";
 
@@ -89,10 +92,21 @@ impl Source {
 
 async fn ask_github(url: &str, bearer: &str, audience: &str) -> Result<Zeroizing<String>, http::HttpError> {
     let client = http::client(0)?;
-    let mut request = client.get(url).bearer_auth(bearer).build()?;
-    request.url_mut().query_pairs_mut().append_pair("audience", audience);
-    let response: GitHubResponse = http::json(reqwest::RequestBuilder::from_parts(client, request)).await?;
-    Ok(Zeroizing::new(response.value))
+    let mut delays = GITHUB_RETRY_DELAYS.into_iter();
+    loop {
+        let mut request = client.get(url).bearer_auth(bearer).build()?;
+        request.url_mut().query_pairs_mut().append_pair("audience", audience);
+        match http::json::<GitHubResponse>(reqwest::RequestBuilder::from_parts(client.clone(), request)).await
+        {
+            Err(error)
+                if error.is_transient()
+                    && let Some(delay) = delays.next() =>
+            {
+                tokio::time::sleep(delay).await
+            }
+            response => return Ok(Zeroizing::new(response?.value)),
+        }
+    }
 }
 
 async fn run(

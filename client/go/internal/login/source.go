@@ -89,6 +89,18 @@ func askGitHub(ctx context.Context, audience string) (string, error) {
 	request.URL.RawQuery = query.Encode()
 	request.Header.Set("Authorization", "Bearer "+bearer)
 	got, err := send(request)
+	// GitHub's own toolkit repeats the request too, because one failure would fail the job.
+	for _, delay := range []time.Duration{200 * time.Millisecond, time.Second, 3 * time.Second} {
+		if _, isTransient := errors.AsType[transientError](err); !isTransient {
+			break
+		}
+		select {
+		case <-ctx.Done():
+			return "", ctx.Err()
+		case <-time.After(delay):
+			got, err = send(request)
+		}
+	}
 	if err != nil {
 		return "", fmt.Errorf("GitHub did not issue a token for this job: %w", err)
 	}
@@ -101,6 +113,7 @@ func (s *state) refresh(ctx context.Context, saved json.RawMessage) (string, err
 		Endpoint     string   `json:"token_endpoint"`
 		ClientID     string   `json:"client_id"`
 		ClientSecret string   `json:"client_secret"`
+		IsBasic      bool     `json:"client_secret_basic"`
 		RefreshToken string   `json:"refresh_token"`
 		Scopes       []string `json:"scopes"`
 	}
@@ -108,13 +121,17 @@ func (s *state) refresh(ctx context.Context, saved json.RawMessage) (string, err
 		return "", fmt.Errorf("%s is not the record of a login", s.path)
 	}
 	form := url.Values{"grant_type": {"refresh_token"}, "client_id": {provider.ClientID}}
-	if provider.ClientSecret != "" {
+	var basic []string
+	if provider.ClientSecret != "" && provider.IsBasic {
+		form.Del("client_id")
+		basic = []string{url.QueryEscape(provider.ClientID), url.QueryEscape(provider.ClientSecret)}
+	} else if provider.ClientSecret != "" {
 		form.Set("client_secret", provider.ClientSecret)
 	}
 	for {
 		form.Set("refresh_token", provider.RefreshToken)
 		// If the request were cancelled, the provider might still replace the refresh token.
-		got, err := post(context.WithoutCancel(ctx), provider.Endpoint, form)
+		got, err := post(context.WithoutCancel(ctx), provider.Endpoint, form, basic)
 		if err != nil {
 			return "", fmt.Errorf("the identity provider %s: %w", provider.Endpoint, err)
 		}
@@ -149,7 +166,8 @@ type response struct {
 	Value        string `json:"value"`
 }
 
-func post(ctx context.Context, endpoint string, form url.Values) (*response, error) {
+// post sends a form. basic is nil, or has the user name and the password.
+func post(ctx context.Context, endpoint string, form url.Values, basic []string) (*response, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, strings.NewReader(form.Encode()))
 	if err != nil {
 		return nil, err
@@ -158,21 +176,31 @@ func post(ctx context.Context, endpoint string, form url.Values) (*response, err
 		return nil, errors.New("expected https://, or http:// for a server on this machine")
 	}
 	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	if basic != nil {
+		request.SetBasicAuth(basic[0], basic[1])
+	}
 	return send(request)
 }
+
+// transientError is a failure after which the same request may succeed.
+type transientError struct{ error }
+
+func (e transientError) Unwrap() error { return e.error }
 
 // send returns errors without query strings or bodies, which can hold secrets.
 func send(request *http.Request) (*response, error) {
 	request.Header.Set("Accept", "application/json")
 	received, err := httpClient.Do(request)
 	if err != nil {
-		return nil, cmp.Or(errors.Unwrap(err), err)
+		return nil, transientError{cmp.Or(errors.Unwrap(err), err)}
 	}
 	defer received.Body.Close()
 	got := new(response)
 	switch err := json.NewDecoder(io.LimitReader(received.Body, maxResponse)).Decode(got); {
 	case got.Error != "":
 		return nil, fmt.Errorf("it refused with %s %q", got.Error, got.Description)
+	case received.StatusCode >= 500 || received.StatusCode == http.StatusTooManyRequests:
+		return nil, transientError{fmt.Errorf("the server responded with %s", received.Status)}
 	case received.StatusCode/100 != 2:
 		return nil, fmt.Errorf("the server responded with %s", received.Status)
 	case err != nil:
