@@ -88,7 +88,7 @@ impl Listed {
         })?;
         if !exists {
             return Err(file.error(
-                "it does not exist, and the index has only its SHA-512, but a record needs its SHA-256",
+                "it does not exist or may not be read, and the index has only its SHA-512, but a record needs its SHA-256",
             ));
         }
         if sha512.finalize()[..] != expected[..] {

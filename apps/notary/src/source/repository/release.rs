@@ -36,7 +36,7 @@ pub(super) fn read_verified(directory: &Location, keyring: &Keyring) -> Result<O
         (inline, text)
     } else if let Some(signatures) = detached.read()? {
         let file = directory.join("Release")?;
-        let text = file.read()?.ok_or_else(|| file.error("it does not exist"))?;
+        let text = file.read()?.ok_or_else(|| file.error("it does not exist or may not be read"))?;
         keyring.verify(&detached, &signatures, &text)?;
         (file, text)
     } else {

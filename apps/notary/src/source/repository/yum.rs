@@ -18,15 +18,17 @@ pub(super) const SIGNATURE: &str = "repodata/repomd.xml.asc";
 pub(super) fn read(place: &Location, keyring: Option<&Keyring>) -> Result<Vec<Artifact>, Error> {
     let repomd = place.join("repodata/repomd.xml")?;
     let stored = repomd.read()?;
-    let stored = stored.ok_or_else(|| repomd.error("it does not exist; name the repository's baseurl"))?;
+    let stored = stored
+        .ok_or_else(|| repomd.error("it does not exist or may not be read; name the repository's baseurl"))?;
     if let Some(keyring) = keyring {
         let file = place.join(SIGNATURE)?;
-        let signatures = file.read()?.ok_or_else(|| file.unverified("it does not exist"))?;
+        let signatures =
+            file.read()?.ok_or_else(|| file.unverified("it does not exist or may not be read"))?;
         keyring.verify(&file, &signatures, &stored)?;
     }
     let (path, checksum) = repomd.parse_with(&stored, None, primary)?;
     let index = place.join(&path)?;
-    let stored = index.read()?.ok_or_else(|| index.error("it does not exist"))?;
+    let stored = index.read()?.ok_or_else(|| index.error("it does not exist or may not be read"))?;
     artifacts(index.parse_with(&stored, Some(checksum), packages)?, |path| place.join(path))
 }
 

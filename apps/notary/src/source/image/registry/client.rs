@@ -38,6 +38,8 @@ pub(super) struct Client<'a> {
     /// Those of the pull secrets, which are tried before that of this process.
     credentials: Vec<Credential>,
     authorization: Arc<Authorization>,
+    /// The token of the registry to which this one last redirected.
+    foreign_token: tokio::sync::Mutex<Option<(String, HeaderValue)>>,
 }
 
 impl<'a> Client<'a> {
@@ -54,7 +56,16 @@ impl<'a> Client<'a> {
         let (fingerprints, credentials) =
             usable.filter_map(|secret| Some((secret.fingerprint(), secret.credential(&name)?))).unzip();
         let authorization = connection.authorization(&route.repository, fingerprints);
-        Self { image, route, connection, settings, is_secure, credentials, authorization }
+        Self {
+            image,
+            route,
+            connection,
+            settings,
+            is_secure,
+            credentials,
+            authorization,
+            foreign_token: None.into(),
+        }
     }
 
     pub(super) fn host(&self) -> &str {
@@ -139,27 +150,47 @@ impl<'a> Client<'a> {
             request.headers = &self.route.headers;
         }
         request.authorization = self.authorization.lock().await.clone();
+        request.foreign_token = self.foreign_token.lock().await.clone();
         let mut reply = self.send(&request).await?;
+        if is_denied(&reply) && !reply.is_foreign {
+            reply = self.log_in(&mut request, reply).await?;
+        }
         if is_denied(&reply) {
-            reply = self.log_in(request, reply).await?;
+            reply = self.answer_anonymously(request, reply).await?;
         }
         reply.permit = permit;
         Ok(reply)
     }
 
-    /// Repeats a request that was refused with each credential in turn. This also renews an expired token.
-    async fn log_in(&self, mut request: Request<'_>, mut refusal: Reply) -> Result<Reply, ImageError> {
+    /// Repeats a request that was redirected to another registry. That host's challenge must not obtain any credentials, so only
+    /// public images can be read this way.
+    async fn answer_anonymously(
+        &self,
+        mut request: Request<'_>,
+        refusal: Reply,
+    ) -> Result<Reply, ImageError> {
+        let denied = self.denied(request.authorization.is_some());
+        let challenges = challenges(&refusal.headers);
+        let Some(challenge) = offered(&challenges, "Bearer") else { return Err(denied) };
+        // The repository can have another name there.
+        let scope = parameter(challenge, "scope").unwrap_or_else(|| self.scope());
+        let Some(token) = self.token(challenge, &scope, None).await? else { return Err(denied) };
+        request.foreign_token = Some((refusal.origin.clone(), token));
+        let reply = self.send(&request).await?;
+        *self.foreign_token.lock().await = request.foreign_token;
+        if is_denied(&reply) { Err(denied) } else { Ok(reply) }
+    }
+
+    /// Repeats a request that was refused with each credential in turn. This also renews an expired token. The result is
+    /// a refusal only if that comes from another host.
+    async fn log_in(&self, request: &mut Request<'_>, mut refusal: Reply) -> Result<Reply, ImageError> {
         let mut current = self.authorization.lock().await;
-        // The challenge of another host must not obtain this registry's credentials.
-        if refusal.is_foreign {
-            return Err(self.denied(request.authorization.is_some()));
-        }
         if current.is_some() && *current != request.authorization {
             // A concurrent request has logged in meanwhile.
             request.authorization = current.clone();
             drop(current);
-            let reply = self.send(&request).await?;
-            return if is_denied(&reply) {
+            let reply = self.send(request).await?;
+            return if is_denied(&reply) && !reply.is_foreign {
                 Err(self.denied(!self.credentials.is_empty()))
             } else {
                 Ok(reply)
@@ -168,12 +199,12 @@ impl<'a> Client<'a> {
         *current = None;
         // Some registries refuse an expired token with status 403, and without a challenge.
         if refusal.status == StatusCode::FORBIDDEN && request.authorization.take().is_some() {
-            refusal = self.send(&request).await?;
-            if !is_denied(&refusal) {
+            refusal = self.send(request).await?;
+            if !is_denied(&refusal) || refusal.is_foreign {
                 return Ok(refusal);
             }
         }
-        if refusal.status != StatusCode::UNAUTHORIZED || refusal.is_foreign {
+        if refusal.status != StatusCode::UNAUTHORIZED {
             return Err(self.denied(false));
         }
         let mut has_credential = false;
@@ -185,9 +216,9 @@ impl<'a> Client<'a> {
             has_credential |= credential.is_some();
             let Some(authorization) = self.authorize(&refusal.headers, credential).await? else { continue };
             request.authorization = Some(authorization);
-            let reply = self.send(&request).await?;
-            if !is_denied(&reply) {
-                *current = request.authorization;
+            let reply = self.send(request).await?;
+            if !is_denied(&reply) || reply.is_foreign {
+                current.clone_from(&request.authorization);
                 return Ok(reply);
             }
         }
@@ -200,31 +231,29 @@ impl<'a> Client<'a> {
         headers: &HeaderMap,
         credential: Option<Credential>,
     ) -> Result<Option<HeaderValue>, ImageError> {
-        let values = headers.get_all(WWW_AUTHENTICATE).into_iter().filter_map(|value| value.to_str().ok());
-        let challenges: Vec<_> =
-            values.filter_map(|value| http_auth::parse_challenges(value).ok()).flatten().collect();
-        let offered = |scheme: &str| challenges.iter().find(|one| one.scheme.eq_ignore_ascii_case(scheme));
-        match offered("Bearer") {
-            Some(challenge) => self.token(challenge, credential).await,
-            None => Ok(offered("Basic").and(credential.as_ref()).and_then(basic)),
+        let challenges = challenges(headers);
+        match offered(&challenges, "Bearer") {
+            Some(challenge) => self.token(challenge, &self.scope(), credential).await,
+            None => Ok(offered(&challenges, "Basic").and(credential.as_ref()).and_then(basic)),
         }
     }
 
-    /// Obtains a token that permits pulling from this repository and nothing else, whatever scope the challenge suggests.
+    /// It permits pulling from this repository and nothing else, whatever scope a challenge suggests.
+    fn scope(&self) -> String {
+        format!("repository:{}:pull", self.route.repository)
+    }
+
     async fn token(
         &self,
         challenge: &ChallengeRef<'_>,
+        scope: &str,
         credential: Option<Credential>,
     ) -> Result<Option<HeaderValue>, ImageError> {
-        let parameter = |wanted: &str| {
-            let found = challenge.params.iter().find(|(name, _)| name.eq_ignore_ascii_case(wanted));
-            found.map(|(_, value)| value.to_unescaped())
-        };
-        let realm = parameter("realm").and_then(|realm| Url::parse(&realm).ok());
+        let realm = parameter(challenge, "realm").and_then(|realm| Url::parse(&realm).ok());
         let realm =
             realm.ok_or_else(|| self.failed("the registry names no valid token service".to_owned()))?;
-        let (service, scope) = (parameter("service"), format!("repository:{}:pull", self.route.repository));
-        let mut fields = vec![("scope", scope.as_str())];
+        let service = parameter(challenge, "service");
+        let mut fields = vec![("scope", scope)];
         fields.extend(service.as_deref().map(|service| ("service", service)));
         let mut request = Request::get(realm);
         if let Some(Credential::IdentityToken(token)) = &credential {
@@ -265,6 +294,20 @@ impl<'a> Client<'a> {
     fn denied(&self, has_credential: bool) -> ImageError {
         ImageError::Denied { image: self.image.to_string(), registry: self.host().to_owned(), has_credential }
     }
+}
+
+fn challenges(headers: &HeaderMap) -> Vec<ChallengeRef<'_>> {
+    let values = headers.get_all(WWW_AUTHENTICATE).into_iter().filter_map(|value| value.to_str().ok());
+    values.filter_map(|value| http_auth::parse_challenges(value).ok()).flatten().collect()
+}
+
+fn offered<'a, 'h>(challenges: &'a [ChallengeRef<'h>], scheme: &str) -> Option<&'a ChallengeRef<'h>> {
+    challenges.iter().find(|one| one.scheme.eq_ignore_ascii_case(scheme))
+}
+
+fn parameter(challenge: &ChallengeRef<'_>, wanted: &str) -> Option<String> {
+    let found = challenge.params.iter().find(|(name, _)| name.eq_ignore_ascii_case(wanted));
+    found.map(|(_, value)| value.to_unescaped())
 }
 
 fn is_denied(reply: &Reply) -> bool {

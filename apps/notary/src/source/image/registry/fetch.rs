@@ -33,7 +33,8 @@ fn get<T: Send>(
         let reply = Transport::new(url, Tls::default()).send(&Request::get(url.clone())).await?;
         match reply.status {
             StatusCode::OK => read(reply).await.map(Some),
-            StatusCode::NOT_FOUND => Ok(None),
+            // A bucket that may not be listed, and a CDN in front of it, respond with 403 for a file that they lack.
+            StatusCode::NOT_FOUND | StatusCode::FORBIDDEN => Ok(None),
             status => Err(format!("the server responded with status {status}")),
         }
     };

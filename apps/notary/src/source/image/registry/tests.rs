@@ -341,7 +341,10 @@ fn a_password_is_sent_to_the_registry_and_not_to_its_storage() {
     fs::write(challenge, format!("www-authenticate: Bearer realm=\"http://{storage}/challenge\"")).unwrap();
     setup.assert_fails(&registry, "app", "denied");
     let requests: Vec<String> = requests.try_iter().collect();
-    assert!(requests.len() == 6 && !requests.concat().contains("authorization"), "{requests:?}");
+    assert!(
+        requests.concat().contains("/challenge") && !requests.concat().contains("authorization"),
+        "{requests:?}"
+    );
 }
 
 /// A token that permits pulling `app`, and the certificate that verifies it.
@@ -391,6 +394,45 @@ fn a_token_service_is_asked_with_each_kind_of_credential() {
     for entry in [password("old secret"), json!({"identitytoken": "old secret"})] {
         setup.log_in(&registry, entry);
         setup.assert_fails(&registry, "app", "denied with the stored credentials");
+    }
+}
+
+#[test]
+fn a_registry_that_another_redirects_to_gets_only_its_own_anonymous_token() {
+    let Some(setup) = Setup::new() else { return };
+    let (token, certificate) = token();
+    let response = json!({"token": token}).to_string();
+    let (service, token_requests) = serve(move |_| ("200 OK".into(), response.clone().into()));
+    let auth = json!({"realm": format!("http://{service}/token"), "service": "registry", "issuer": "test",
+        "rootcertbundle": setup.write("token.crt", certificate)});
+    let mut registry = setup.start(json!({"auth": {"token": auth}}));
+    let target = registry.host.clone();
+    let (front, requests) = serve(move |request| {
+        let status = match request.split(' ').nth(1).unwrap() {
+            _ if !request.contains("authorization: Basic") => {
+                "401 No\r\nwww-authenticate: Basic realm=\"front\"".to_owned()
+            }
+            "/v2/" => "200 OK".to_owned(),
+            path => format!("307 There\r\nlocation: http://{target}{path}"),
+        };
+        (status, Vec::new())
+    });
+    registry.host = front;
+    setup.log_in(&registry, password("secret"));
+    setup.assert_readable(&registry);
+    let asked: String = token_requests.try_iter().collect();
+    assert!(asked.contains("scope=") && !asked.contains("authorization"), "{asked}");
+    assert!(requests.try_iter().all(|request| !request.contains(&token)));
+}
+
+#[test]
+fn a_repository_may_respond_with_403_for_a_missing_file() {
+    for (status, is_missing) in
+        [("403 Forbidden", true), ("404 Not Found", true), ("401 Unauthorized", false)]
+    {
+        let (host, _) = serve(move |_| (status.into(), Vec::new()));
+        let fetched = super::fetch::fetch(&format!("http://{host}/InRelease").parse().unwrap(), 1024);
+        assert_eq!(fetched.ok(), is_missing.then_some(None), "{status}");
     }
 }
 

@@ -38,6 +38,8 @@ pub(super) struct Request<'a> {
     pub(super) url: Url,
     pub(super) accept: &'a str,
     pub(super) authorization: Option<HeaderValue>,
+    /// An anonymous token of another registry, with the only origin to which it is sent.
+    pub(super) foreign_token: Option<(String, HeaderValue)>,
     /// Further headers, which are treated as secrets.
     pub(super) headers: &'a [(String, String)],
     /// A form to post.
@@ -46,7 +48,15 @@ pub(super) struct Request<'a> {
 
 impl Request<'_> {
     pub(super) fn get(url: Url) -> Self {
-        Self { method: Method::GET, url, accept: "*/*", authorization: None, headers: &[], form: None }
+        Self {
+            method: Method::GET,
+            url,
+            accept: "*/*",
+            authorization: None,
+            foreign_token: None,
+            headers: &[],
+            form: None,
+        }
     }
 }
 
@@ -57,7 +67,7 @@ pub(super) struct Reply {
     pub(super) is_foreign: bool,
     /// Counts the request against the limit of its server until the body has been read.
     pub(super) permit: Option<OwnedSemaphorePermit>,
-    origin: String,
+    pub(super) origin: String,
     response: Response,
 }
 
@@ -131,7 +141,13 @@ impl Transport {
                     .body(form),
                 None => client.request(request.method.clone(), url.clone()),
             };
-            if let Some(authorization) = request.authorization.as_ref().filter(|_| !is_foreign) {
+            let foreign_token = request.foreign_token.as_ref().filter(|(issuer, _)| *issuer == origin);
+            let authorization = if is_foreign {
+                foreign_token.map(|(_, token)| token)
+            } else {
+                request.authorization.as_ref()
+            };
+            if let Some(authorization) = authorization {
                 builder = builder.header(AUTHORIZATION, authorization);
             }
             for (name, value) in request.headers.iter().filter(|_| !is_foreign) {
