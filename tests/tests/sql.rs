@@ -42,6 +42,17 @@ fn the_commands_of_the_page_work() {
     }
     assert_eq!(run(&shell, 0, "stat -c %a ~/.cache/quorate/sql/*.sqlite").stdout, "600\n");
 
+    let compare =
+        "quorate sql -o csv 'SELECT 250 < ? AS price, CAST(7 AS TEXT) = ? AS id' --param 100 --param";
+    for (rest, row) in [("7", "0,1"), ("007", "0,0"), ("7 --text-params", "1,1")] {
+        assert_eq!(run(&shell, 0, &format!("{compare} {rest}")).stdout.lines().last(), Some(row), "{rest}");
+    }
+    // SQLite before 3.38, as in Enterprise Linux 9, cannot open a database that has this operator in a view.
+    assert_eq!(
+        rows(&shell, "SELECT name FROM sqlite_master WHERE type = 'view' AND sql LIKE '%->%'"),
+        json!([])
+    );
+
     let select = r#"quorate sql "SELECT key, revision FROM events WHERE json ->> 'user' = 'bob'""#;
     for format in ["-o json", "--format csv", "--format jsonl"] {
         let erase = format!("{select} {format} | quorate erase --from - --dry-run -o json");

@@ -102,8 +102,9 @@ impl Error {
     /// Whether the error is an outage of the cluster or of PostgreSQL, after which a mirror can connect again.
     #[must_use]
     pub fn is_outage(&self) -> bool {
-        // Connection exceptions, transaction rollbacks, insufficient resources and operator interventions.
-        const TRANSIENT_CLASSES: [&str; 4] = ["08", "40", "53", "57"];
+        // Connection exceptions, transaction rollbacks, insufficient resources and operator interventions. The last is a write to
+        // a standby, which has the database's address during a failover.
+        const TRANSIENT_CLASSES: [&str; 5] = ["08", "40", "53", "57", "25006"];
         match self {
             Self::Client(error) => matches!(error, quorate_client::Error::Unavailable { .. }),
             Self::Postgres(error) | Self::Connect { source: error, .. } => match error.code() {

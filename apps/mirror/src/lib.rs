@@ -29,6 +29,7 @@ mod json;
 mod loss;
 mod migration;
 mod mirror;
+mod parameter;
 mod rows;
 mod schema;
 mod scope;

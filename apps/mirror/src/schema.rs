@@ -307,7 +307,7 @@ impl Dialect {
 
     /// The further condition that leaves out a trusted record whose author could not approve. The stamp of its transaction tells,
     /// because the leader accepts no mark from such an author.
-    fn record_counts(self, cast: &str) -> String {
+    fn record_counts(self, status: &str) -> String {
         let salt = Stamp::Ordinary.apply(Default::default());
         let start = salt.iter().take_while(|byte| **byte == 0).count();
         let stamp = match (self, hex::encode(&salt[start..])) {
@@ -315,7 +315,7 @@ impl Dialect {
             (Self::Postgres, hex) => format!("decode('{hex}', 'hex')"),
         };
         format!(
-            " AND (notary{cast} ->> 'status' <> 'trusted' OR (SELECT substr(l.meta_salt, {}) FROM log AS l \
+            " AND ({status} <> 'trusted' OR (SELECT substr(l.meta_salt, {}) FROM log AS l \
              WHERE l.ledger = operations.ledger AND l.log_index = operations.log_index) <> {stamp})",
             start + 1
         )
@@ -334,19 +334,23 @@ impl Dialect {
         let contents =
             format!("value, json, content_type, attributes{cast} AS attributes, key_bytes, value_bytes");
         let is_current = format!("superseded_at IS NULL AND (expires_at IS NULL OR expires_at > {now})");
-        let field = |name: &&str| format!("notary{cast} ->> '{name}' AS {name}");
-        let fields = |names: &[&str]| names.iter().map(field).collect::<Vec<_>>().join(", ");
-        let current = |kind: &str| {
-            format!("notary IS NOT NULL AND notary{cast} ->> 'type' = '{kind}' AND {is_current}")
-        };
         let is_renamed = format == Format::RecordedStatus;
+        let of_notary = |name: &str| match self {
+            // SQLite before 3.38 cannot open a database in which a view has the operator. Earlier formats are verified as they are.
+            Self::Sqlite if is_renamed => format!("json_extract(notary, '$.{name}')"),
+            _ => format!("notary{cast} ->> '{name}'"),
+        };
+        let field = |name: &&str| format!("{} AS {name}", of_notary(name));
+        let fields = |names: &[&str]| names.iter().map(field).collect::<Vec<_>>().join(", ");
+        let current =
+            |kind: &str| format!("notary IS NOT NULL AND {} = '{kind}' AND {is_current}", of_notary("type"));
         let [status, artifact_status] =
             RENAMED_COLUMNS.map(|(_, old, new)| if is_renamed { new } else { old });
         let (named, rest) = (fields(&["name", "kind"]), fields(&["signer", "manifest", "document"]));
-        let artifact = format!(
-            "key AS sha256, {named}, notary{cast} ->> 'status' AS {status}, {rest}, {written}, json{ledger}"
-        );
-        let counts = if is_renamed { self.record_counts(cast) } else { String::new() };
+        let recorded = of_notary("status");
+        let artifact =
+            format!("key AS sha256, {named}, {recorded} AS {status}, {rest}, {written}, json{ledger}");
+        let counts = if is_renamed { self.record_counts(&recorded) } else { String::new() };
         let stated = fields(&["subject", "predicate_type", "format", "document"]);
         let attestation = format!("{stated}, {written}{ledger}");
         let [is_artifact, is_attestation] = ["artifact", "attestation"].map(current);

@@ -87,14 +87,14 @@ impl Snapshot {
         self.database.count(&format!("operations WHERE {IS_NOT_JSON}")).await
     }
 
-    /// Runs a query. `visit` gets the names of the columns and the rows. The parameters are bound as text.
+    /// Runs a query. `visit` gets the names of the columns and the rows. [`Cell::parameter`] reads a parameter that a user has typed.
     ///
     /// # Errors
     /// [`Error::Statement`] if the query is invalid or fails.
     pub fn query<T>(
         &self,
         query: &str,
-        parameters: &[String],
+        parameters: &[Cell],
         visit: impl FnOnce(Vec<String>, &mut dyn Iterator<Item = Result<Vec<Cell>, Error>>) -> T,
     ) -> Result<T, Error> {
         let mut statement = prepare_query(connection(&self.database)?, query)?;

@@ -12,6 +12,7 @@ use crate::copy::{self, LocalCopy, SourceArgs};
 use crate::error::{CliError, Exit};
 use crate::output::text;
 use crate::session::{Session, reading};
+use quorate_mirror::Cell;
 
 /// Query a ledger or a trail with SQL, through a verified local copy
 #[derive(Debug, clap::Args)]
@@ -39,9 +40,13 @@ pub(crate) struct Args {
     #[arg(required_unless_present = "verify")]
     statement: Option<String>,
 
-    /// Text to bind to the next ? in the query; may be repeated
-    #[arg(long = "param", value_name = "TEXT", requires = "statement", allow_hyphen_values = true)]
+    /// Value to bind to the next ? in the query; may be repeated. 100 and 9.5 are numbers, and 007 is text
+    #[arg(long = "param", value_name = "VALUE", requires = "statement", allow_hyphen_values = true)]
     parameters: Vec<String>,
+
+    /// Bind every --param as text
+    #[arg(long, requires = "parameters")]
+    text_params: bool,
 
     /// The earlier spelling of --output csv and jsonl, which it overrides
     #[arg(long, hide = true, value_name = "FORMAT", requires = "statement")]
@@ -89,7 +94,11 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         let mut snapshot = copy::snapshot_of(session, mirror, Some(&mut source)).await?;
         let not_json = snapshot.events_not_json().await?;
         let updated = &snapshot.updated;
-        let count = snapshot.query(statement, &args.parameters, |columns, rows| {
+        let bind = |text: &String| {
+            if args.text_params { Ok(Cell::Text(text.clone())) } else { Cell::parameter(text) }
+        };
+        let parameters = args.parameters.iter().map(bind).collect::<Result<Vec<_>, _>>()?;
+        let count = snapshot.query(statement, &parameters, |columns, rows| {
             results::print(session, format, updated, not_json, &columns, rows)
         })??;
         if !args.verify {

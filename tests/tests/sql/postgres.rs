@@ -40,6 +40,21 @@ async fn append(ledger: &Ledger, round: u32) {
     ledger.commit(keys.fold(Transaction::new(), |all, key| all.put(key, "{}"))).await.unwrap();
 }
 
+/// Refuses writes as a standby does during a failover, until the mirror has tried to copy `write`.
+async fn while_read_only(postgres: &Postgres, write: impl Future<Output = ()>) {
+    let set = |value: &str| {
+        postgres.try_query(&format!("ALTER SYSTEM SET default_transaction_read_only = {value}")).unwrap();
+        postgres.try_query("SELECT pg_reload_conf()").unwrap();
+        wait_for(postgres, "SHOW default_transaction_read_only", value);
+    };
+    set("on");
+    let rollbacks = "(SELECT sum(xact_rollback) FROM pg_stat_database)";
+    let before = postgres.try_query(&format!("SELECT {rollbacks}")).unwrap();
+    write.await;
+    wait_for(postgres, &format!("SELECT {rollbacks} > {before}"), "t");
+    set("off");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_mirror_survives_kills_and_every_modification_is_found() {
     let Some(mut postgres) = Postgres::start() else { return };
@@ -76,6 +91,8 @@ async fn a_mirror_survives_kills_and_every_modification_is_found() {
     postgres.restart();
     append(&ledger, 3).await;
     wait_for(&postgres, count, "400");
+    while_read_only(&postgres, append(&ledger, 4)).await;
+    wait_for(&postgres, count, "500");
     assert_eq!(process::signal(&mut mirror.0, "TERM", Duration::from_secs(20)).code(), Some(0));
 
     finds_modifications(&shell, &postgres);
@@ -246,6 +263,19 @@ fn connects_as_psql_does_but_verifies_other_machines(cluster: &Cluster, postgres
         ("", "certified@localhost", 1, "client certificate"),
         ("PGSSLCERT=$FILES/certified.crt PGSSLKEY=$FILES/certified.key", "certified@localhost", 0, ""),
         ("mkdir ~/.postgresql; cp $FILES/ca.crt ~/.postgresql/root.crt; PGHOST=$FILES,0.0.0.0", "", 0, ""),
+    ]);
+    // The commands of PostgreSQL's manual, which make a certificate of version 1 with OpenSSL before 3.2.
+    run(
+        &shell,
+        0,
+        "rm ~/.postgresql/root.crt; cd $FILES && openssl req -new -key server.key -subj /CN=localhost | \
+        openssl x509 -req -signkey server.key -out server.crt",
+    );
+    postgres.restart();
+    check(&[
+        ("", "0.0.0.0?sslmode=require", 0, ""),
+        ("", "0.0.0.0?sslmode=require&ssl_max_protocol_version=TLSv1.2", 0, ""),
+        (own, "0.0.0.0?sslmode=verify-ca", 3, "certificate"),
     ]);
     postgres.has_tls = false;
     postgres.restart();
