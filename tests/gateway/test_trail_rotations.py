@@ -79,7 +79,7 @@ class Writers:
         for process in self.follower, self.gateway:
             assert process.poll() is None, process.log.read_text()
         time.sleep(0.1)
-        keys = self.work.run(f"quorate scan --ledger {ledger} --prefix events/ --keys-only", None).stdout
+        keys = self.work.run(f"quorate scan -l {ledger} --single-ledger --prefix events/ --keys-only", None).stdout
         return "events/file/" in keys and "events/sdk/" in keys
 
     def stop(self):

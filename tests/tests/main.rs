@@ -28,6 +28,7 @@ mod ranges;
 mod retention;
 mod sql;
 mod trail_erasure;
+mod trail_name;
 
 // Nodes that fail.
 mod catch_up;

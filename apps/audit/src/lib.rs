@@ -66,7 +66,9 @@ pub use follow::{FollowError, Followed, Options, Submissions, Submitted, follow}
 pub use log_witness::LogWitness;
 pub use overview::{Listed, Overview};
 pub use progress::{Progress, Snapshot};
-pub use service::{AuditedLedger, Event, Service, ServiceConfig, ServiceError, WitnessConfig, all_ledgers};
+pub use service::{
+    AuditedLedger, Event, Service, ServiceConfig, ServiceError, WitnessConfig, all_ledgers, trail_ledgers,
+};
 pub use signatures::SignatureCheck;
 pub use sigstore::{GatewayError, SigstoreConfig};
 pub use store::StoreError;

@@ -24,6 +24,7 @@ use quorate_client::{Client, Error, Ledger, LogIndex, Policy, ReadOptions};
 use quorate_core::key::VerifierKey;
 use quorate_core::name::LedgerName;
 use quorate_sigstore::Log;
+use quorate_trail::Trail;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
@@ -58,6 +59,8 @@ pub struct ServiceConfig {
     pub ledgers: Vec<LedgerName>,
     /// Also audit every other ledger of the cluster, as soon as it exists. This has no effect with `once`.
     pub new_ledgers: bool,
+    /// Also audit the later ledgers of this trail, as soon as they exist; see [`trail_ledgers`]. This has no effect with `once`.
+    pub trail: Option<LedgerName>,
     /// Check the signatures of authors and administrators.
     pub signatures: bool,
     /// Count an audit as complete although its ledger was dropped before it reached the end.
@@ -274,7 +277,11 @@ async fn watch_system(
             }
             overview.set_public(PublicLedgers::read(client).await?);
             let known: BTreeSet<_> = overview.audits().into_iter().map(|audit| audit.name).collect();
-            let all = if config.new_ledgers { all_ledgers(client).await? } else { Vec::new() };
+            let all = match &config.trail {
+                _ if config.new_ledgers => all_ledgers(client).await?,
+                Some(trail) => trail_ledgers(client, trail).await?,
+                None => Vec::new(),
+            };
             for name in all.iter().filter(|name| !known.contains(*name)) {
                 let mut audit = LedgerAudit::open(client, config, name, overview, report).await?;
                 // The port of the witness answers for such a log from another record of what the key has signed.
@@ -447,6 +454,17 @@ pub async fn all_ledgers(client: &Client) -> Result<Vec<LedgerName>, Error> {
         names.extend(LedgerName::new(&ledger.name).ok().filter(|name| !name.is_system()));
     }
     Ok(names)
+}
+
+/// The ledger `name`, and if it was rotated, the later ledgers and the control ledger of its trail.
+///
+/// # Errors
+/// If a call to the cluster fails.
+pub async fn trail_ledgers(client: &Client, name: &LedgerName) -> Result<Vec<LedgerName>, Error> {
+    let trail = Box::pin(Trail::open(&client.ledger(name.as_str()))).await?;
+    let control = trail.is_rotated().then(|| trail.control());
+    let ledgers = trail.members().iter().map(|member| &member.ledger).chain(&control);
+    Ok(ledgers.filter_map(|ledger| LedgerName::new(ledger.name()).ok()).collect())
 }
 
 /// The key of a ledger's log, whose name is the origin, from the policy by which its checkpoints are verified.

@@ -20,4 +20,23 @@ impl TrailArgs {
         }
         Ok(Box::pin(Trail::open(ledger)).await?)
     }
+
+    /// For a command that reads one ledger. Under the name of a rotated trail, it would prove that later events do not exist.
+    pub(crate) async fn require_one(&self, ledger: &Ledger) -> Result<(), CliError> {
+        let trail = self.open(ledger).await?;
+        if !trail.is_rotated() {
+            return Ok(());
+        }
+        let (name, current) = (trail.name(), trail.current().name());
+        Err(CliError::usage(
+            format!(
+                "{name} is a trail of {} ledgers, and this command reads only one ledger",
+                trail.members().len()
+            ),
+            format!(
+                "`quorate events` and `quorate sql` read the whole trail; --ledger {current} names its current ledger, and \
+                 --single-ledger its first"
+            ),
+        ))
+    }
 }

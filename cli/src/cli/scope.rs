@@ -134,7 +134,7 @@ pub(super) const DEPENDENCIES: &[Dependency] = &[
     only(&[], &[TRANSPORT, &["max-staleness"]], Without("offline")),
     only(&[], &[&["repo"]], With(&["git"])),
     only(&["access revoke"], &[LEDGER], With(&["role"])),
-    only(&["audit"], &[LEDGER], Without("all-ledgers")),
+    only(&["audit"], &[LEDGER, &["single-ledger"]], Without("all-ledgers")),
     only(&["authenticate", "explain"], &[MAX_AGE], Without("gate")),
     only(&["authenticate"], &[&["log", "bundle-signer"]], With(&["bundle"])),
     only(&["backup create"], &[&["listen"]], With(&["follow"])),

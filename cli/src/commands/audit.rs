@@ -12,14 +12,14 @@ use std::time::Duration;
 use futures::future::Either;
 use quorate_audit::{
     AuditError, AuditedLedger, Bounds, Event, FollowError, Service, ServiceConfig, ServiceError,
-    SigstoreConfig, Succession, SuccessionError, WitnessConfig, all_ledgers, carry_over,
+    SigstoreConfig, Succession, SuccessionError, WitnessConfig, all_ledgers, carry_over, trail_ledgers,
 };
 use quorate_client::files::{create_directory, write_atomically};
 use quorate_context::policy_files;
 use quorate_core::name::{ClusterOrigin, LedgerName};
 use serde::Serialize;
 
-use crate::args::{ArchiveArgs, Global, parse_nonzero_duration};
+use crate::args::{ArchiveArgs, Global, TrailArgs, parse_nonzero_duration};
 use crate::error::{CliError, Exit, RECONCILE};
 use crate::evidence;
 use crate::output::{Output, Table};
@@ -122,6 +122,9 @@ pub(crate) struct Args {
     cache: u32,
 
     #[command(flatten)]
+    trail: TrailArgs,
+
+    #[command(flatten)]
     archive: ArchiveArgs,
 }
 
@@ -166,8 +169,12 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
 
 async fn audit(global: &Global, session: &Session, args: &Args) -> Result<Exit, CliError> {
     let mut stop = StopSignal::listen()?;
-    let mut ledgers =
-        if args.all_ledgers { all_ledgers(&session.client).await? } else { vec![global.ledger_name()?] };
+    let trail = (!args.all_ledgers && !args.trail.single_ledger).then(|| global.ledger_name()).transpose()?;
+    let mut ledgers = match &trail {
+        Some(trail) => trail_ledgers(&session.client, trail).await?,
+        None if args.all_ledgers => all_ledgers(&session.client).await?,
+        None => vec![global.ledger_name()?],
+    };
     let sigstore = args
         .sigstore_log
         .clone()
@@ -182,6 +189,7 @@ async fn audit(global: &Global, session: &Session, args: &Args) -> Result<Exit, 
         directory: args.dir.clone().unwrap_or_else(|| ".".into()),
         ledgers,
         new_ledgers: args.all_ledgers,
+        trail,
         signatures: !args.no_signature_check,
         allow_dropped: args.allow_dropped,
         once: args.once,

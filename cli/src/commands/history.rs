@@ -3,7 +3,7 @@
 use quorate_client::HistoryEntry;
 use serde::Serialize;
 
-use crate::args::{ArchiveArgs, AtArgs, Global, KeyArgs};
+use crate::args::{ArchiveArgs, AtArgs, Global, KeyArgs, TrailArgs};
 use crate::error::{CliError, Exit};
 use crate::output::json::{Bytes, Checkpoint, Item};
 use crate::output::listing::Listing;
@@ -37,6 +37,9 @@ pub(crate) struct Args {
     at: AtArgs,
 
     #[command(flatten)]
+    trail: TrailArgs,
+
+    #[command(flatten)]
     archive: ArchiveArgs,
 }
 
@@ -59,7 +62,11 @@ struct Tail {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    reading(global, &args.archive, async |session| list(session, args, &args.key.bytes()?).await)
+    reading(global, &args.archive, async |session| {
+        let key = args.key.bytes()?;
+        args.trail.require_one(&session.ledger).await?;
+        list(session, args, &key).await
+    })
 }
 
 /// Prints the writes page by page: there may be more than fit into memory.

@@ -7,6 +7,7 @@ use clap::Subcommand;
 use quorate_client::{Hash, Policy};
 use quorate_context::policy_files;
 use quorate_core::policy::PolicyFileError;
+use quorate_trail::{names, rotation_of};
 use serde::Serialize;
 
 use crate::args::{Global, IfNotExists};
@@ -38,6 +39,8 @@ If the current policy does not list the ledger, the log's key is read from the r
 _system ledger and verified. The recipient of the file should confirm its fingerprint over a
 separate channel, such as by phone.
 
+The name of a rotated trail gives the policy of the whole trail.
+
 --if-not-exists implies --follow, and fails if the policy in the file is no longer the current one.
 
   quorate policy export --out default.policy
@@ -49,7 +52,7 @@ separate channel, such as by phone.
         out: Option<PathBuf>,
 
         /// Fetch the current cosigners and administrators from the cluster and verify each membership change; by default, the cosigners of the
-        /// existing policy are printed offline
+        /// existing policy are printed
         #[arg(long)]
         follow: bool,
 
@@ -57,9 +60,13 @@ separate channel, such as by phone.
         #[arg(long, requires = "follow")]
         accept_weaker: bool,
 
-        /// Export the policy of the ledger's whole trail, which an auditor needs for its ranges
+        /// Export the policy of the ledger's whole trail, even before its first rotation
         #[arg(long)]
         trail: bool,
+
+        /// Export the policy of this ledger alone, without asking the cluster whether it starts a rotated trail
+        #[arg(long, conflicts_with = "trail")]
+        single_ledger: bool,
 
         #[command(flatten)]
         if_not_exists: IfNotExists,
@@ -131,7 +138,8 @@ struct Exported {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    let files = global.settings()?.policy;
+    let settings = global.settings()?;
+    let (files, has_cluster) = (settings.policy, !settings.endpoints.is_empty());
     let policy = policy_files::load(&files)?;
     let ledger = global.ledger_name()?;
     let ledger = ledger.as_str();
@@ -144,11 +152,13 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         Command::Export { out: None, if_not_exists, .. } if if_not_exists.is_set() => {
             Err(CliError::usage("--if-not-exists needs a file to check", "add --out FILE"))
         }
-        Command::Export { out, follow, accept_weaker, trail, if_not_exists } => {
+        Command::Export { out, follow, accept_weaker, trail, single_ledger, if_not_exists } => {
+            // With the policy of its first ledger, a trail's range would verify without its later events.
+            let may_be_trail = has_cluster && !single_ledger && names::check(ledger).is_ok();
             let follow = *follow || if_not_exists.is_set();
             let export = |policy| export(global, policy, out.as_deref(), *if_not_exists);
             match policy_files::for_ledger(&policy, ledger) {
-                Some(policy) if !follow && !trail => export(policy),
+                Some(policy) if !follow && !trail && !may_be_trail => export(policy),
                 _ => online(global, async |session| {
                     let policy = match follow {
                         true => {
@@ -156,7 +166,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
                         }
                         false => Policy::clone(&*session.ledger.policy().await?),
                     };
-                    if *trail {
+                    if *trail || (may_be_trail && rotation_of(&session.client, ledger).await?.is_some()) {
                         return export(Ok(trail::policy(session, &policy).await?));
                     }
                     let policy = policy_files::for_ledger(&policy, ledger)

@@ -4,7 +4,7 @@ use futures::StreamExt as _;
 use quorate_client::{CheckpointOptions, Delivery, LogIndex, TransactionRecord};
 use serde::Serialize;
 
-use crate::args::{ArchiveArgs, Global, KeyAs, Position};
+use crate::args::{ArchiveArgs, Global, KeyAs, Position, TrailArgs};
 use crate::error::{CliError, Exit};
 use crate::output::json::{Operation, operation_word};
 use crate::output::{text, time};
@@ -45,6 +45,9 @@ pub(crate) struct Args {
     limit: Option<u32>,
 
     #[command(flatten)]
+    trail: TrailArgs,
+
+    #[command(flatten)]
     archive: ArchiveArgs,
 }
 
@@ -63,7 +66,10 @@ struct Document {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    reading(global, &args.archive, async |session| follow(session, args).await)
+    reading(global, &args.archive, async |session| {
+        args.trail.require_one(&session.ledger).await?;
+        follow(session, args).await
+    })
 }
 
 async fn follow(session: &Session, args: &Args) -> Result<Exit, CliError> {

@@ -22,6 +22,7 @@ fn config(directory: &Path) -> ServiceConfig {
         directory: directory.to_owned(),
         ledgers: vec![LedgerName::new("default").unwrap()],
         new_ledgers: false,
+        trail: None,
         signatures: true,
         allow_dropped: false,
         once: true,
