@@ -85,8 +85,10 @@ impl<'a> Candidates<'a> {
             return Choice::SkipVulnerability;
         }
         let mut is_outside = |selection: &[String]| {
-            let affected =
-                (!selection.is_empty()).then(|| Affected::read(record, selection)).unwrap_or_default();
+            if selection.is_empty() {
+                return false;
+            }
+            let affected = Affected::read(record, selection);
             self.ecosystems.extend(affected.ecosystems);
             affected.is_elsewhere
         };

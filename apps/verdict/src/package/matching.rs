@@ -28,7 +28,7 @@ impl Package {
         self.normalized(|name, version| {
             untrusted.normalized(|named, named_version| {
                 let major = Major { suffix: &version.major_suffix(), is_implied: true };
-                name.coverage(&named.as_scanners_write_it(), major).is_covered()
+                name.coverage(&named.loosened_for_scanners(), major).is_covered()
                     && version.matches(name.ecosystem.kind, &named_version)
             })
         })

@@ -71,7 +71,7 @@ impl<'a> Name<'a> {
 
     /// Every package for which a scanner could have written this name. Trivy writes npm's names in lowercase, and Syft repeats
     /// the name of a jar that does not state its group.
-    pub(super) fn as_scanners_write_it(mut self) -> Self {
+    pub(super) fn loosened_for_scanners(mut self) -> Self {
         self.cased.clear();
         if self.ecosystem.kind == "maven" && self.namespace == [self.name.as_str()] {
             self.namespace.clear();
