@@ -25,6 +25,7 @@ paths:
         - {name: reverse, in: query, schema: {type: boolean, default: false}}
         - $ref: "#/components/parameters/limit"
         - $ref: "#/components/parameters/at"
+        - $ref: "#/components/parameters/singleLedger"
         - name: cursor
           in: query
           description: The next_cursor of the previous page. Repeat the other parameters.
@@ -42,6 +43,7 @@ paths:
       description: A key without a value gives status 404, with the reason never_written, deleted, expired or erased.
       parameters:
         - $ref: "#/components/parameters/at"
+        - $ref: "#/components/parameters/singleLedger"
         - $ref: "#/components/parameters/ifMatch"
         - $ref: "#/components/parameters/ifNoneMatch"
       responses:
@@ -56,6 +58,7 @@ paths:
       summary: Read the ETag of a key without its value
       parameters:
         - $ref: "#/components/parameters/at"
+        - $ref: "#/components/parameters/singleLedger"
         - $ref: "#/components/parameters/ifMatch"
         - $ref: "#/components/parameters/ifNoneMatch"
       responses:
@@ -106,6 +109,7 @@ paths:
         - $ref: "#/components/parameters/ledger"
         - $ref: "#/components/parameters/key"
         - $ref: "#/components/parameters/at"
+        - $ref: "#/components/parameters/singleLedger"
         - $ref: "#/components/parameters/limit"
         - $ref: "#/components/parameters/cursor"
       responses:
@@ -465,6 +469,11 @@ components:
       in: query
       description: Reads as of this log index or RFC 3339 commit time.
       schema: {type: string, anyOf: [{pattern: "^[0-9]{0,18}$"}, {format: date-time}]}
+    singleLedger:
+      name: single_ledger
+      in: query
+      description: Reads the first ledger of a rotated trail, whose name is otherwise refused with the reason trail_rotated.
+      schema: {type: boolean, default: false}
     cursor: {name: cursor, in: query, description: The next_cursor of the previous page., schema: {type: string, pattern: "^[0-9]{0,18}$"}}
     limit: {name: limit, in: query, description: 0 means the default., schema: {type: integer, minimum: 0, maximum: 1000, default: 100}}
     subject:

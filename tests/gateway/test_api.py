@@ -40,6 +40,16 @@ def test_a_write_has_its_caller_as_author_and_a_receipt(work, api):
     work.sh("quorate policy export >policy; quorate verify --receipt receipt --policy policy")
 
 
+def test_keys_are_not_read_under_the_name_of_a_rotated_trail(work, api):
+    api("PUT", "keys/k", {"value": "first"})
+    api("GET", "keys/k")
+    work.sh(f"env -u QUORATE_LEDGER sh -c 'quorate trail create {work.ledger} && quorate trail rotate {work.ledger}'")
+    eventually(lambda: http("GET", f"{api.base}/keys/k", headers={"Authorization": f"Bearer {api.key}"}).status_code == 409)
+    for path in ["keys/k", "keys", "history/k"]:
+        assert api("GET", path, status=409)["reason"] == "trail_rotated"
+        assert "first" in json.dumps(api("GET", path, single_ledger=True))
+
+
 def test_the_largest_value(api):
     value = {"base64": b64(b"\xff" * (4 << 20))}
     api(

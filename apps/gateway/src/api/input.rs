@@ -10,6 +10,7 @@ use axum::http::{HeaderMap, Method, StatusCode, header::CONTENT_TYPE};
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 use quorate_client::{Client, Ledger, LogIndex, ReadOptions};
+use quorate_trail::Route;
 use serde::de::DeserializeOwned;
 
 use super::body;
@@ -26,6 +27,7 @@ pub(super) struct Call {
     /// Has the caller's credentials.
     pub(super) client: Client,
     pub(super) ledger: Ledger,
+    pub(super) route: Route,
     /// The rest of the path after the collection, such as a key with its slashes.
     pub(super) target: Vec<u8>,
     parameters: BTreeMap<String, Vec<u8>>,
@@ -55,6 +57,7 @@ impl FromRequest<Arc<Callers>> for Call {
             |position| percent_decode_str(head.uri.path().splitn(6, '/').nth(position).unwrap_or_default());
         let client = callers.client(&head.headers)?;
         let ledger = client.ledger(&*segment(3).decode_utf8_lossy());
+        let route = callers.route(&head.headers, ledger.name())?;
         if head.extensions.get::<Conditional>().is_none() {
             reject_conditions(&head.method, &head.headers)?;
         }
@@ -72,7 +75,16 @@ impl FromRequest<Arc<Callers>> for Call {
         }
         let body = to_bytes(body, usize::MAX).await.map_err(Problem::failed)?;
         let target = segment(5).collect();
-        Ok(Self { client, ledger, target, parameters, method: head.method, headers: head.headers, body })
+        Ok(Self {
+            client,
+            ledger,
+            route,
+            target,
+            parameters,
+            method: head.method,
+            headers: head.headers,
+            body,
+        })
     }
 }
 
@@ -91,6 +103,13 @@ impl Call {
         self.bytes(name)
             .map(|value| str::from_utf8(value).ok().and_then(parse).ok_or_else(invalid))
             .transpose()
+    }
+
+    /// Python's HTTP libraries send `True`.
+    pub(super) fn flag(&self, name: &str) -> Result<bool, Problem> {
+        Ok(self
+            .parameter(name, "true or false", |text| text.to_ascii_lowercase().parse().ok())?
+            .unwrap_or(false))
     }
 
     pub(super) fn limit(&self) -> Result<u16, Problem> {

@@ -1,5 +1,7 @@
 //! Reads keys, histories and transactions. A cursor holds the whole position, so any gateway can serve the next page.
 
+use std::time::Duration;
+
 use axum::http::StatusCode;
 use axum::http::header::CACHE_CONTROL;
 use axum::response::{IntoResponse as _, Response};
@@ -17,6 +19,9 @@ use crate::problem::Problem;
 use crate::web::{Document, TEXT, response};
 
 const POSITION: &str = "a log index, or a time such as 2026-12-01T09:30:00Z";
+
+/// How long a read may miss a rotation. Asking for every request would double the reads of the nodes.
+const ROTATION_CHECK: Duration = Duration::from_secs(1);
 
 /// A position in the log.
 #[derive(Clone, Copy)]
@@ -39,6 +44,11 @@ impl Position {
 /// The log index as of which to read: that of the cursor, or else that of the parameter `at`. If `at` is a time, also the time by
 /// which values have expired.
 async fn read_position(call: &Call, cursor: Option<u64>) -> Result<(Option<u64>, Option<Micros>), Problem> {
+    // The first ledger of a trail would prove that later events do not exist.
+    if !call.flag("single_ledger")? && call.route.is_rotated(ROTATION_CHECK).await? {
+        let detail = "this name stands for a trail of several ledgers; name a later one, or add single_ledger=true for the first";
+        return Err(Problem::new(StatusCode::CONFLICT, "trail_rotated", detail));
+    }
     match call.parameter("at", POSITION, Position::parse)? {
         None => Ok((cursor, None)),
         Some(Position::Index(index)) => Ok((cursor.or(Some(index)), None)),
@@ -97,10 +107,7 @@ pub(super) async fn get(call: Call) -> Result<Response, Problem> {
 
 pub(super) async fn scan(call: Call) -> Result<Document, Problem> {
     let limit = call.limit()?;
-    // Python's HTTP libraries send `True`.
-    let reverse = call
-        .parameter("reverse", "true or false", |text| text.to_ascii_lowercase().parse().ok())?
-        .unwrap_or(false);
+    let reverse = call.flag("reverse")?;
     let cursor = call.parameter("cursor", "the next_cursor of the previous page", |text| {
         let (index, key) = text.split_once('.')?;
         Some((decimal(index)?, hex::decode(key).ok().filter(|key| !key.is_empty())?))

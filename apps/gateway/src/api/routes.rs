@@ -17,9 +17,10 @@ const OPENAPI: &str = include_str!("../../openapi.yaml");
 pub(crate) fn routes(callers: Arc<Callers>, body_bytes: usize) -> Router {
     let unknown = Problem::not_found("there is no such path; /v1/openapi.yaml describes the API");
     let logs = Arc::new(Logs::new(Arc::clone(&callers), body_bytes));
-    let scan = reads::scan.layer(parameters(&["prefix", "reverse", "limit", "at", "cursor"]));
-    let get = reads::get.layer(parameters(&["at"]));
-    let history = reads::history.layer(parameters(&["at", "limit", "cursor"]));
+    let scan =
+        reads::scan.layer(parameters(&["prefix", "reverse", "limit", "at", "cursor", "single_ledger"]));
+    let get = reads::get.layer(parameters(&["at", "single_ledger"]));
+    let history = reads::history.layer(parameters(&["at", "limit", "cursor", "single_ledger"]));
     let signatures = artifacts::signatures.layer(parameters(&["limit", "cursor"]));
     let store_attestations = attestations::store.layer(parameters(&["log"]));
     let read_attestations = attestations::read.layer(parameters(&["log"]));
