@@ -107,6 +107,7 @@ setup:
 
 setup-tests: setup
 	@tools/setup --tests
+	@tools/minio --install >/dev/null
 
 # Before cargo, which embeds the page: otherwise the binary would be compiled twice.
 page: setup

@@ -262,11 +262,14 @@ impl Archive {
         for ledger in &self.manifest.ledgers {
             ChangingLedger::new(&*self.storage, ledger).retry(|ledger| self.check_segments(ledger))?;
         }
-        for Item { name, .. } in self.storage.list(storage::LEDGERS)? {
+        for Item { name, bytes } in self.storage.list(storage::LEDGERS)? {
             let ledger = LedgerName::new(&name).ok();
             let known = ledger.as_ref().is_some_and(|name| self.manifest.ledger(name).is_some());
             let left_over = self.unfinished && ledger.is_some();
-            if !(known || left_over) {
+            // MinIO still lists a folder whose objects are all deleted, as long as it has their old versions.
+            let is_empty =
+                || self.storage.list(&format!("{}/{name}", storage::LEDGERS)).map(|items| items.is_empty());
+            if !(known || left_over || (bytes.is_none() && is_empty()?)) {
                 let path = self.path(&format!("{}/{name}", storage::LEDGERS));
                 return Err(ArchiveError::file(path, "the manifest names no such ledger"));
             }

@@ -133,6 +133,15 @@ pub trait Storage: fmt::Debug + Send + Sync {
     /// [`ArchiveError::Busy`] while there is another writer.
     fn lock(&self, name: &str) -> Result<Box<dyn Send + Sync>, ArchiveError>;
 
+    /// Keeps the manifest and these segments from being destroyed for another period, where the storage can lock files. The caller must
+    /// hold the lock, and call this again every few minutes while it replaces the manifest, and before it ends.
+    ///
+    /// # Errors
+    /// Those of all methods.
+    fn retain(&self, _segments: &[String]) -> Result<(), ArchiveError> {
+        Ok(())
+    }
+
     /// Checks that the lock is still held, where it can be lost.
     ///
     /// # Errors

@@ -234,7 +234,20 @@ impl Writer {
     /// # Errors
     /// The disk failed.
     pub fn close(self) -> Result<(), ArchiveError> {
-        self.storage.remove(storage::UNFINISHED)
+        let retained = self.retain();
+        self.storage.remove(storage::UNFINISHED).and(retained)
+    }
+
+    /// Renews the [retention locks](Storage::retain) of all files. Call it only directly after a successful [`Writer::commit`], when
+    /// none of them has an erased value.
+    ///
+    /// # Errors
+    /// The store failed or refused.
+    pub fn retain(&self) -> Result<(), ArchiveError> {
+        let ledgers = self.before.iter().flat_map(|manifest| &manifest.ledgers);
+        let segments: Vec<_> =
+            ledgers.flat_map(|ledger| ledger.segments.iter().map(|segment| ledger.file(segment))).collect();
+        self.storage.retain(&segments)
     }
 
     /// Removes uploads of an earlier writer that arrived after it had lost its lock. Call it only directly after a successful

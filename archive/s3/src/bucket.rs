@@ -21,6 +21,7 @@ use crate::{
     objects::Objects,
 };
 
+const DEFAULT_REGION: &str = "us-east-1";
 /// How long one request may take.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a failed request is repeated.
@@ -93,7 +94,7 @@ impl Bucket {
             .with_endpoint(endpoint)
             .with_access_key_id(access_key)
             .with_secret_access_key(secret_key)
-            .with_region("us-east-1");
+            .with_region(DEFAULT_REGION);
         Self::build(
             builder,
             ClientOptions::new().with_allow_http(true).with_no_system_certificates(true),
@@ -112,6 +113,8 @@ impl Bucket {
         quorate_http::tls::install_provider();
         let retry = RetryConfig { max_retries: 10, retry_timeout: RETRY_FOR, ..RetryConfig::default() };
         let options = options.with_timeout(REQUEST_TIMEOUT);
+        let region =
+            builder.get_config_value(&AmazonS3ConfigKey::Region).unwrap_or_else(|| DEFAULT_REGION.to_owned());
         let store = builder
             .with_bucket_name(bucket)
             .with_checksum_algorithm(Checksum::SHA256)
@@ -119,7 +122,7 @@ impl Bucket {
             .with_client_options(options.clone())
             .build()
             .map_err(|error| failed(error.to_string()))?;
-        let objects = Objects::new(store, options, bucket, prefix)
+        let objects = Objects::new(store, options, region, bucket, prefix)
             .map_err(|error| failed(format!("no thread can be started: {error}")))?;
         Ok(Self { objects, lease: Arc::default(), lease_seconds: LEASE_SECONDS, notice: Arc::new(|_| {}) })
     }
@@ -130,7 +133,7 @@ impl Bucket {
         Self { lease_seconds: seconds.max(4), ..self }
     }
 
-    /// Sets a function that receives a message for the user before a wait for the lock.
+    /// Sets a function that receives a message for the user, such as before a wait for the lock.
     #[must_use]
     pub fn with_notices(self, notice: impl Fn(&str) + Send + Sync + 'static) -> Self {
         Self { notice: Arc::new(notice), ..self }
@@ -258,6 +261,10 @@ impl Storage for Bucket {
         let mut lock = Lock { bucket: self.clone(), renewals: None };
         lock.renewals = Some(lease.take(&*self.notice)?);
         Ok(Box::new(lock))
+    }
+
+    fn retain(&self, segments: &[String]) -> Result<(), ArchiveError> {
+        self.lease().map_or(Ok(()), |lease| lease.upkeep.retain(segments, &*self.notice))
     }
 
     fn confirm_lock(&self) -> Result<(), ArchiveError> {

@@ -26,6 +26,7 @@ use crate::{
     objects::{Found, Objects, Removal, whole},
     record::{Publication, Terms},
     takeover,
+    upkeep::Upkeep,
 };
 
 /// How many times a lease is renewed within its duration.
@@ -38,6 +39,7 @@ pub(crate) struct Lease {
     objects: Objects,
     name: String,
     holder: Holder,
+    pub(crate) upkeep: Upkeep,
     /// Locked during a renewal, a removal and the write of the manifest, so that a release waits for them.
     state: Mutex<State>,
 }
@@ -61,7 +63,13 @@ impl Lease {
         let token = token.map_err(ArchiveError::io("lock", objects.path(name)))?;
         let terms = Terms { token, seconds, renewal: 0, follows: None, removes_until: None, publishes: None };
         let state = Mutex::new(State { terms, phase: Phase::Waiting });
-        Ok(Self { objects: objects.clone(), name: name.to_owned(), holder: Holder::this(), state })
+        Ok(Self {
+            objects: objects.clone(),
+            name: name.to_owned(),
+            holder: Holder::this(),
+            upkeep: Upkeep::new(objects, name)?,
+            state,
+        })
     }
 
     /// Takes the lock, and renews it until the returned sender is dropped.
@@ -73,7 +81,7 @@ impl Lease {
         }
         state.phase = Phase::Held;
         let bytes = self.encode(&state.terms)?;
-        if !self.objects.put(&self.name, &bytes, mode)? {
+        if !self.upkeep.put(&self.name, &bytes, mode)? {
             return Err(ArchiveError::Busy { path: self.objects.path(""), hint: String::new() });
         }
         if let Some(why) = self.unsupported_condition(&bytes)? {
@@ -123,7 +131,7 @@ impl Lease {
         let mut state = self.state();
         state.terms.publishes = Some(Publication { replaces, manifest: text.to_owned() });
         let mode = present.map_or(PutMode::Create, PutMode::Update);
-        let written = self.announce(&mut state).and_then(|()| self.objects.put(MANIFEST, manifest, mode));
+        let written = self.announce(&mut state).and_then(|()| self.upkeep.put(MANIFEST, manifest, mode));
         match written {
             Ok(_) => state.terms.publishes = None,
             // The request may still arrive, so the next holder has to find the announcement.
@@ -179,7 +187,7 @@ impl Lease {
         state.terms.renewal += 1;
         state.terms.follows = Some(lock.written);
         let written =
-            self.objects.put(&self.name, &self.encode(&state.terms)?, PutMode::Update(lock.version))?;
+            self.upkeep.put(&self.name, &self.encode(&state.terms)?, PutMode::Update(lock.version))?;
         if written { Ok(()) } else { Err(self.lost()) }
     }
 

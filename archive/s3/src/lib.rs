@@ -16,7 +16,11 @@ mod lease;
 mod location;
 mod objects;
 mod record;
+mod retention;
+mod signed;
 mod takeover;
+mod upkeep;
+mod versions;
 
 pub use bucket::{Bucket, BucketError};
 pub use location::Location;

@@ -35,9 +35,10 @@ pub(crate) struct Objects {
 struct Inner {
     url: String,
     prefix: String,
+    region: String,
     store: Arc<AmazonS3>,
     options: ClientOptions,
-    /// For presigned requests. Readers never need it.
+    /// For the requests that the library does not send. Readers never need it.
     client: OnceLock<HttpClient>,
     // Requests run here, so that the storage works with and without a runtime around it.
     runtime: Option<Runtime>,
@@ -73,6 +74,7 @@ impl Objects {
     pub(crate) fn new(
         store: AmazonS3,
         options: ClientOptions,
+        region: String,
         bucket: &str,
         prefix: &str,
     ) -> io::Result<Self> {
@@ -82,7 +84,8 @@ impl Objects {
             .enable_all()
             .build()?;
         let (url, prefix, store) = (format!("s3://{bucket}/{prefix}"), prefix.to_owned(), Arc::new(store));
-        let inner = Inner { url, prefix, store, options, client: OnceLock::new(), runtime: Some(runtime) };
+        let inner =
+            Inner { url, prefix, region, store, options, client: OnceLock::new(), runtime: Some(runtime) };
         Ok(Self { inner: Arc::new(inner) })
     }
 
@@ -94,7 +97,11 @@ impl Objects {
         }
     }
 
-    fn object(&self, name: &str) -> Path {
+    pub(crate) fn region(&self) -> &str {
+        &self.inner.region
+    }
+
+    pub(crate) fn object(&self, name: &str) -> Path {
         match name {
             "" => Path::from(self.inner.prefix.as_str()),
             name => Path::from(format!("{}/{name}", self.inner.prefix)),
@@ -169,12 +176,14 @@ impl Objects {
     pub(crate) fn put(&self, name: &str, bytes: &[u8], mode: PutMode) -> Result<bool, ArchiveError> {
         match self.send(name, bytes, mode)? {
             Ok(()) => Ok(true),
-            // After a lost answer, the repeated request meets the object that it wrote itself.
-            Err(Error::AlreadyExists { .. } | Error::Precondition { .. }) => {
-                Ok(self.find(name)?.is_some_and(|found| found.bytes == bytes))
-            }
+            Err(Error::AlreadyExists { .. } | Error::Precondition { .. }) => self.holds(name, bytes),
             Err(error) => Err(self.failed("write", name, error)),
         }
+    }
+
+    /// Whether a refused write has succeeded before: after a lost answer, the repeated request meets the object that it wrote itself.
+    pub(crate) fn holds(&self, name: &str, bytes: &[u8]) -> Result<bool, ArchiveError> {
+        Ok(self.find(name)?.is_some_and(|found| found.bytes == bytes))
     }
 
     /// The objects and prefixes directly below `folder`.
@@ -211,11 +220,6 @@ impl Objects {
         }
     }
 
-    /// A request to remove an object, which the store accepts only for this long.
-    pub(crate) fn sign_removal(&self, name: &str, valid_for: Duration) -> Result<Presigned, ArchiveError> {
-        self.sign(Method::DELETE, name, valid_for)
-    }
-
     pub(crate) fn send_removal(&self, name: &str, request: Presigned) -> Result<Removal, ArchiveError> {
         let failed = |why| Removal::Failed(ArchiveError::io("remove", self.path(name))(why));
         Ok(match self.execute(name, request)?.map(|response| response.status()) {
@@ -228,22 +232,14 @@ impl Objects {
         })
     }
 
-    /// The time by the store's clock, from the `Date` header of a response about this object. Even a refusal has one.
-    pub(crate) fn time(&self, name: &str) -> Result<Option<u64>, ArchiveError> {
-        let response = self.execute(name, self.sign(Method::HEAD, name, Duration::from_secs(60))?)?.ok();
-        let date = response.as_ref().and_then(|response| response.headers().get("date")?.to_str().ok());
-        Ok(date.and_then(|date| DateTime::parse_from_rfc2822(date).ok()).map(|date| seconds(date.to_utc())))
-    }
-
-    fn sign(&self, method: Method, name: &str, valid_for: Duration) -> Result<Presigned, ArchiveError> {
-        let signed = method.clone();
-        let url = self.wait("sign a request", name, move |store, object| {
-            let method = signed.clone();
-            async move { store.signed_url(method, &object, valid_for).await }
+    /// A request to remove an object, which the store accepts only for this long.
+    pub(crate) fn sign_removal(&self, name: &str, valid_for: Duration) -> Result<Presigned, ArchiveError> {
+        let url = self.wait("sign a request", name, move |store, object| async move {
+            store.signed_url(Method::DELETE, &object, valid_for).await
         })?;
         let url = url.map_err(|error| self.failed("sign a request", name, error))?;
         let mut request = HttpRequest::new(HttpRequestBody::empty());
-        *request.method_mut() = method;
+        *request.method_mut() = Method::DELETE;
         *request.uri_mut() = url
             .as_str()
             .parse()
@@ -252,20 +248,22 @@ impl Objects {
         Ok(Presigned(request))
     }
 
+    pub(crate) fn client(&self) -> Result<HttpClient, ArchiveError> {
+        if let Some(client) = self.inner.client.get() {
+            return Ok(client.clone());
+        }
+        let client = ReqwestConnector::default().connect(&self.inner.options);
+        let client = client.map_err(|error| self.failed("connect", "", error))?;
+        Ok(self.inner.client.get_or_init(|| client).clone())
+    }
+
     /// Sends a request once.
     fn execute(
         &self,
         name: &str,
         request: Presigned,
     ) -> Result<Result<HttpResponse, HttpError>, ArchiveError> {
-        let client = match self.inner.client.get() {
-            Some(client) => client.clone(),
-            None => {
-                let client = ReqwestConnector::default().connect(&self.inner.options);
-                let client = client.map_err(|error| self.failed("connect", name, error))?;
-                self.inner.client.get_or_init(|| client).clone()
-            }
-        };
+        let client = self.client()?;
         let sent = self.wait("send a request", name, move |_, _| {
             let (client, request) = (client.clone(), request.0.clone());
             async move { Ok(client.execute(request).await) }
@@ -277,7 +275,7 @@ impl Objects {
 /// A request with its signature and expiry time in the URL.
 pub(crate) struct Presigned(HttpRequest);
 
-fn seconds(time: DateTime<Utc>) -> u64 {
+pub(crate) fn seconds(time: DateTime<Utc>) -> u64 {
     u64::try_from(time.timestamp()).unwrap_or(0)
 }
 

@@ -5,13 +5,14 @@
 
 use std::{thread, time::Duration};
 
-use object_store::PutMode;
+use object_store::{PutMode, signer::Method};
 use quorate_archive::{ArchiveError, MANIFEST};
 
 use crate::{
     holder::Holder,
     objects::{Found, Objects},
     record::{Publication, Terms},
+    signed::Request,
 };
 
 /// Earlier releases do not renew their locks, but write an object for every 16 MiB. Such a run counts as dead after this
@@ -36,7 +37,7 @@ pub(crate) fn wait_until_free(
     let busy =
         |more: &str| ArchiveError::Busy { path: objects.path(""), hint: format!(" (it is {who}){more}") };
     let by_hand = format!("if it was killed, you can remove the object {}", objects.path(name).display());
-    let now = objects.time(name)?.unwrap_or_default().max(lock.written);
+    let now = Request::of(Method::HEAD, name).send(objects)?.time().unwrap_or_default().max(lock.written);
     let Some(terms) = Terms::parse(&lock.bytes) else {
         let silent = now.saturating_sub(objects.last_write("")?);
         if has_ended || silent >= SILENCE {

@@ -29,7 +29,7 @@ const COMPARED_PER_ROUND: usize = 4;
 /// A round starts no further merge after this many bytes, so that merging delays new writes only briefly.
 const MERGE_BYTES: u64 = 16 << 20;
 
-/// How often files are removed that an earlier writer's late requests have left.
+/// How often files are removed that an earlier writer's late requests have left, and retention locks are renewed.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(300);
 
 /// A continuous backup. It holds the backup's lock between rounds. Writes to the storage block the calling thread.
@@ -91,6 +91,7 @@ impl Follower {
             Some(open) => open,
             None => self.open_backup()?,
         };
+        let is_first = open.committed.is_none();
         let published = if open.committed.as_ref() == Some(&contents) {
             open.writer.check_present()?;
             None
@@ -103,9 +104,13 @@ impl Follower {
             open.committed = Some(Contents { sizes, ..contents });
             Some(published)
         };
-        if open.swept.elapsed() >= SWEEP_INTERVAL {
+        let is_due = open.swept.elapsed() >= SWEEP_INTERVAL;
+        if is_due {
             open.writer.sweep()?;
             open.swept = Stopwatch::start();
+        }
+        if is_due || is_first {
+            open.writer.retain()?;
         }
         self.open = Some(open);
         Ok(published)

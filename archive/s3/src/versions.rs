@@ -1,0 +1,104 @@
+//! Removes the old versions of the objects that every run replaces. A version that is not current never becomes so again, so a removal
+//! needs no fence.
+
+use std::io;
+
+use chrono::DateTime;
+use object_store::signer::Method;
+use quorate_archive::{ArchiveError, MANIFEST};
+use serde::Deserialize;
+
+use crate::{
+    objects::{Objects, seconds},
+    retention::{BRIEF, Retention},
+    signed::Request,
+};
+
+/// How many versions of each object remain, with the current one.
+const KEPT: usize = 3;
+/// Versions up to this age in seconds may have had a brief lock. Older ones are not tried again until a whole period has passed.
+const RECENT: u64 = 900;
+
+#[derive(Deserialize)]
+struct Page {
+    #[serde(rename = "$value", default)]
+    items: Vec<Item>,
+}
+
+/// Versions and markers of deletion alternate, newest first.
+#[derive(Deserialize)]
+enum Item {
+    Version(Version),
+    DeleteMarker(Version),
+    IsTruncated(bool),
+    #[serde(other)]
+    Other,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Version {
+    key: String,
+    version_id: String,
+    last_modified: String,
+}
+
+/// Removes what the bucket's retention permits.
+pub(crate) fn prune(
+    objects: &Objects,
+    name: &str,
+    retention: Option<&Retention>,
+) -> Result<(), ArchiveError> {
+    let may_be_unlocked = |version: &Version| {
+        let Some(retention) = retention else { return true };
+        let written = DateTime::parse_from_rfc3339(&version.last_modified)
+            .map_or(u64::MAX, |date| seconds(date.to_utc()));
+        let age = retention.now().saturating_sub(written);
+        (BRIEF..RECENT).contains(&age) || age > retention.period
+    };
+    let versions = list(objects, name)?;
+    // While versioning is suspended, the next write takes the ID `null`.
+    for version in versions.into_iter().skip(KEPT).filter(|it| it.version_id != "null" && may_be_unlocked(it))
+    {
+        let request =
+            Request { query: vec![("versionId", version.version_id)], ..Request::of(Method::DELETE, name) };
+        let removed = request.send(objects)?.require("s3:DeleteObjectVersion");
+        // A listing does not show which versions are still locked.
+        if retention.is_none() {
+            removed.map_err(failed(objects, name))?;
+        }
+    }
+    Ok(())
+}
+
+/// Newest first. The manifests before a deletion are left out, because only they can bring back a backup that someone has deleted.
+fn list(objects: &Objects, name: &str) -> Result<Vec<Version>, ArchiveError> {
+    let (key, mut versions) = (objects.object(name).to_string(), Vec::<Version>::new());
+    loop {
+        let mut query = vec![("versions", String::new()), ("prefix", key.clone())];
+        if let Some(last) = versions.last() {
+            query.extend([("key-marker", key.clone()), ("version-id-marker", last.version_id.clone())]);
+        }
+        let response =
+            Request { query, ..Request::default() }.send(objects)?.require("s3:ListBucketVersions");
+        let page: Page = response.and_then(|response| response.parse()).map_err(failed(objects, name))?;
+        let (before, mut has_more) = (versions.len(), false);
+        for item in page.items {
+            match item {
+                Item::DeleteMarker(_) if name == MANIFEST => return Ok(versions),
+                Item::Version(version) | Item::DeleteMarker(version) if version.key == key => {
+                    versions.push(version)
+                }
+                Item::IsTruncated(is_truncated) => has_more = is_truncated,
+                _ => {}
+            }
+        }
+        if !has_more || versions.len() == before {
+            return Ok(versions);
+        }
+    }
+}
+
+fn failed(objects: &Objects, name: &str) -> impl FnOnce(io::Error) -> ArchiveError {
+    ArchiveError::io("remove the old versions of", objects.path(name))
+}
