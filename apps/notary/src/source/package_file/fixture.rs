@@ -116,7 +116,7 @@ pub(super) fn samples() -> Vec<(Vec<u8>, &'static str)> {
         (deb(&tgz(&control)), debs),
         (deb(&tar(&control)), debs),
         (old_deb, debs),
-        (rpm(&tags), "rpm/X-libs@3:2-1.el9 rpm/X@3:2-1.el9"),
+        (rpm(&tags), "rpm/X-libs@3:2-1.el9 rpm/X@2-1.el9"),
         (rpm(&tags[1..4]), "rpm/X-libs@2-1.el9"),
         (apk, apks),
         (tar(&[(".PKGINFO", pkginfo)]), apks),

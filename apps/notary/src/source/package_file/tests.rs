@@ -204,7 +204,7 @@ fn a_changed_byte_never_yields_a_url_that_is_read_back_as_another() {
                 let mut bytes = original.clone();
                 bytes[position] = byte;
                 for package in packages(Path::new("file"), &bytes, bytes.len() as u64).unwrap_or_default() {
-                    assert_eq!(Package::parse(&package.to_string()).as_ref(), Some(&package));
+                    assert_eq!(Package::parse(&package.qualified_url()).as_ref(), Some(&package));
                 }
             }
         }
