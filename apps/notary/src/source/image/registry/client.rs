@@ -174,7 +174,12 @@ impl<'a> Client<'a> {
         let Some(challenge) = offered(&challenges, "Bearer") else { return Err(denied) };
         // The repository can have another name there.
         let scope = parameter(challenge, "scope").unwrap_or_else(|| self.scope());
-        let Some(token) = self.token(challenge, &scope, None).await? else { return Err(denied) };
+        let realm = self.realm(challenge)?;
+        if !is_own_challenge(&refusal.origin, &realm, &scope) {
+            return Err(denied);
+        }
+        let asking = Request { is_anonymous: true, ..Request::get(realm) };
+        let Some(token) = self.token(challenge, asking, &scope, None).await? else { return Err(denied) };
         request.foreign_token = Some((refusal.origin.clone(), token));
         let reply = self.send(&request).await?;
         *self.foreign_token.lock().await = request.foreign_token;
@@ -233,7 +238,9 @@ impl<'a> Client<'a> {
     ) -> Result<Option<HeaderValue>, ImageError> {
         let challenges = challenges(headers);
         match offered(&challenges, "Bearer") {
-            Some(challenge) => self.token(challenge, &self.scope(), credential).await,
+            Some(challenge) => {
+                self.token(challenge, Request::get(self.realm(challenge)?), &self.scope(), credential).await
+            }
             None => Ok(offered(&challenges, "Basic").and(credential.as_ref()).and_then(basic)),
         }
     }
@@ -243,19 +250,21 @@ impl<'a> Client<'a> {
         format!("repository:{}:pull", self.route.repository)
     }
 
+    fn realm(&self, challenge: &ChallengeRef<'_>) -> Result<Url, ImageError> {
+        let realm = parameter(challenge, "realm").and_then(|realm| Url::parse(&realm).ok());
+        realm.ok_or_else(|| self.failed("the registry names no valid token service".to_owned()))
+    }
+
     async fn token(
         &self,
         challenge: &ChallengeRef<'_>,
+        mut request: Request<'_>,
         scope: &str,
         credential: Option<Credential>,
     ) -> Result<Option<HeaderValue>, ImageError> {
-        let realm = parameter(challenge, "realm").and_then(|realm| Url::parse(&realm).ok());
-        let realm =
-            realm.ok_or_else(|| self.failed("the registry names no valid token service".to_owned()))?;
         let service = parameter(challenge, "service");
         let mut fields = vec![("scope", scope)];
         fields.extend(service.as_deref().map(|service| ("service", service)));
-        let mut request = Request::get(realm);
         if let Some(Credential::IdentityToken(token)) = &credential {
             fields.extend([
                 ("grant_type", "refresh_token"),
@@ -294,6 +303,23 @@ impl<'a> Client<'a> {
     fn denied(&self, has_credential: bool) -> ImageError {
         ImageError::Denied { image: self.image.to_string(), registry: self.host().to_owned(), has_credential }
     }
+}
+
+/// Whether another host asks only to pull one repository, with a token from its own site, as `registry-1.docker.io` does with
+/// `auth.docker.io`. It receives the token, so it must not choose just any service that this machine can reach.
+pub(super) fn is_own_challenge(origin: &str, realm: &Url, scope: &str) -> bool {
+    let Ok(origin) = Url::parse(origin) else { return false };
+    let parent = origin
+        .domain()
+        .and_then(|name| name.split_once('.'))
+        .map(|(_, parent)| parent)
+        .filter(|parent| parent.contains('.'));
+    let is_sibling = realm
+        .domain()
+        .zip(parent)
+        .is_some_and(|(name, parent)| format!(".{name}").ends_with(&format!(".{parent}")));
+    let name = scope.strip_prefix("repository:").and_then(|rest| rest.strip_suffix(":pull"));
+    (realm.host() == origin.host() || is_sibling) && name.is_some_and(|name| !name.contains([':', ' ', ',']))
 }
 
 fn challenges(headers: &HeaderMap) -> Vec<ChallengeRef<'_>> {

@@ -426,6 +426,26 @@ fn a_registry_that_another_redirects_to_gets_only_its_own_anonymous_token() {
 }
 
 #[test]
+fn another_host_can_only_ask_for_a_pull_token_of_its_own_site() {
+    let pull = "repository:library/app:pull";
+    for (origin, realm, scope, is_own) in [
+        ("https://registry-1.hub.example", "https://auth.hub.example/token", pull, true),
+        ("https://registry.forge.example", "https://forge.example/jwt/auth", pull, true),
+        ("https://hub.example", "https://hub.example:8443/token", pull, true),
+        ("https://hub.example", "https://corp.example/token", pull, false),
+        ("https://registry.hub.example", "https://otherhub.example/token", pull, false),
+        ("https://hub.example", "https://hub.example/token", "repository:app:push,pull", false),
+        ("https://hub.example", "https://hub.example/token", "repository:a:push repository:b:pull", false),
+    ] {
+        assert_eq!(
+            super::client::is_own_challenge(origin, &realm.parse().unwrap(), scope),
+            is_own,
+            "{realm} {scope}"
+        );
+    }
+}
+
+#[test]
 fn a_repository_may_respond_with_403_for_a_missing_file() {
     for (status, is_missing) in
         [("403 Forbidden", true), ("404 Not Found", true), ("401 Unauthorized", false)]

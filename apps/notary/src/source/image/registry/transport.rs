@@ -40,6 +40,8 @@ pub(super) struct Request<'a> {
     pub(super) authorization: Option<HeaderValue>,
     /// An anonymous token of another registry, with the only origin to which it is sent.
     pub(super) foreign_token: Option<(String, HeaderValue)>,
+    /// Whether the client certificate is withheld.
+    pub(super) is_anonymous: bool,
     /// Further headers, which are treated as secrets.
     pub(super) headers: &'a [(String, String)],
     /// A form to post.
@@ -54,6 +56,7 @@ impl Request<'_> {
             accept: "*/*",
             authorization: None,
             foreign_token: None,
+            is_anonymous: false,
             headers: &[],
             form: None,
         }
@@ -97,8 +100,8 @@ pub(super) struct Transport {
     allows_http: bool,
     /// The URL of a mirror, whose origin may use plain HTTP.
     mirror: Option<Url>,
-    /// Keyed by whether the URL uses TLS, and whether it is on the loopback interface.
-    clients: Mutex<BTreeMap<(bool, bool), Client>>,
+    /// Keyed by whether the URL uses TLS, whether it is on the loopback interface, and whether the request is anonymous.
+    clients: Mutex<BTreeMap<(bool, bool, bool), Client>>,
 }
 
 impl Transport {
@@ -133,7 +136,7 @@ impl Transport {
             is_foreign |= url.origin() != request.url.origin();
             let origin = url.origin().ascii_serialization();
             let failed = |cause: String| format!("{origin}: {cause}");
-            let client = self.client(&url).map_err(failed)?;
+            let client = self.client(&url, request.is_anonymous).map_err(failed)?;
             let mut builder = match request.form.clone().filter(|_| !is_foreign) {
                 Some(form) => client
                     .post(url.clone())
@@ -171,14 +174,14 @@ impl Transport {
         Err(format!("there are more than {MAX_REDIRECTS} redirects"))
     }
 
-    fn client(&self, url: &Url) -> Result<Client, String> {
+    fn client(&self, url: &Url, is_anonymous: bool) -> Result<Client, String> {
         let (is_tls, is_local) = (url.scheme() == "https", is_loopback(url));
         let is_mirror = self.mirror.as_ref().is_some_and(|mirror| mirror.origin() == url.origin());
         if !(is_tls || is_mirror || (url.scheme() == "http" && is_local && self.allows_http)) {
             return Err("HTTPS is required, except for a registry on the loopback interface".to_owned());
         }
         let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
-        let vacant = match clients.entry((is_tls, is_local)) {
+        let vacant = match clients.entry((is_tls, is_local, is_anonymous)) {
             Entry::Occupied(known) => return Ok(known.get().clone()),
             Entry::Vacant(vacant) => vacant,
         };
@@ -190,7 +193,7 @@ impl Transport {
         // Without TLS, the machine needs no certificates of authorities.
         builder =
             if is_tls { builder.tls_certs_merge(self.tls.roots.clone()) } else { builder.tls_certs_only([]) };
-        if let Some(identity) = self.tls.identity.clone() {
+        if let Some(identity) = self.tls.identity.clone().filter(|_| !is_anonymous) {
             builder = builder.identity(identity);
         }
         // A proxy would reach its own loopback interface, and could read credentials.
@@ -230,7 +233,11 @@ mod tests {
         ] {
             let api = registry.parse().unwrap();
             let transport = Transport::new(&api, Tls::default()).allowing_http_to(&api);
-            assert_eq!(transport.client(&url.parse().unwrap()).is_ok(), is_allowed, "{registry}, {url}");
+            assert_eq!(
+                transport.client(&url.parse().unwrap(), false).is_ok(),
+                is_allowed,
+                "{registry}, {url}"
+            );
         }
     }
 }
