@@ -183,6 +183,13 @@ impl Follower {
             }
             Action::Leave { finished, next: Some(next), is_newest } => {
                 self.close(*finished)?;
+                // A file that was rotated while it was empty was never opened. One that is newer than the next is a copy that has begun.
+                if let Some(empty) =
+                    finished.last.filter(|it| it.length == 0 && it.created_ns <= next.identity.created_ns)
+                    && let Some(entry) = listing.rotated().iter().find(|entry| entry.is_certainly(&empty))
+                {
+                    self.left.reopen(entry, &empty, self.splits_lines);
+                }
                 self.position = Some(Position::default());
                 self.enter(*next, finished.last, is_newest);
             }

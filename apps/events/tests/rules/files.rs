@@ -279,6 +279,27 @@ async fn late_lines_arrive_once_with_and_without_a_restart() {
 }
 
 #[tokio::test]
+async fn a_file_that_was_rotated_while_empty_can_get_late_lines() {
+    let stream = Stream::new().await;
+    let logs = Logs::new("0\n");
+    let producer = async {
+        stream.wait_for_numbers(1).await;
+        logs.rename("app.log", "app.log.2");
+        logs.write("app.log.1", "");
+        // Within one tick of the file system's clock, it would be taken for a copy of the new file.
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        logs.write("app.log", "1\n");
+        stream.wait_for_numbers(2).await;
+        logs.extend("app.log.1", "2\n");
+        stream.wait_for_numbers(3).await;
+        stream.stop.send_replace(true);
+        Ok(())
+    };
+    let file = FileOptions { follow: true, ..logs.options() };
+    tokio::try_join!(append(&stream, &file), producer).unwrap();
+}
+
+#[tokio::test]
 async fn a_pattern_names_dated_files_and_nothing_else() {
     let stream = Stream::new().await;
     let logs = Logs::new("");
