@@ -170,8 +170,13 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
 async fn audit(global: &Global, session: &Session, args: &Args) -> Result<Exit, CliError> {
     let mut stop = StopSignal::listen()?;
     let trail = (!args.all_ledgers && !args.trail.single_ledger).then(|| global.ledger_name()).transpose()?;
+    let mut lookup = Ok(());
     let mut ledgers = match &trail {
-        Some(trail) => trail_ledgers(&session.client, trail).await?,
+        // A lying node can make this fail, and only the audit of the first ledger would then gather the evidence against it.
+        Some(trail) => trail_ledgers(&session.client, trail).await.unwrap_or_else(|error| {
+            lookup = Err(error);
+            vec![trail.clone()]
+        }),
         None if args.all_ledgers => all_ledgers(&session.client).await?,
         None => vec![global.ledger_name()?],
     };
@@ -229,6 +234,7 @@ async fn audit(global: &Global, session: &Session, args: &Args) -> Result<Exit, 
     };
     let document = Document { ledgers: done.iter().map(audited_ledger).collect() };
     session.output.result("audit", &document, table)?;
+    lookup?;
     require_complete(args, &done)
 }
 

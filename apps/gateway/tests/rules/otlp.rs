@@ -25,7 +25,7 @@ async fn export(gateway: &Server, body: Vec<u8>, (name, value): (&str, &str)) ->
 }
 
 async fn stored(gateway: &Server, prefix: &str) -> Vec<Value> {
-    let page = gateway.call(&format!("GET keys?prefix={prefix}")).await.json(200);
+    let page = gateway.call(&format!("GET keys?prefix={prefix}&single_ledger=true")).await.json(200);
     let values = page["items"].as_array().unwrap().iter().map(|it| it["value"]["utf8"].as_str().unwrap());
     values.map(|text| serde_json::from_str(text).unwrap()).collect()
 }
