@@ -19,9 +19,9 @@ use crate::{
     large::{ObjectReader, PART_BYTES, upload_in_parts},
     lease::Lease,
     objects::Objects,
+    settings::{DEFAULT_REGION, Settings, is_true},
 };
 
-const DEFAULT_REGION: &str = "us-east-1";
 /// How long one request may take.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a failed request is repeated.
@@ -67,9 +67,7 @@ impl Bucket {
 
     fn from_settings(settings: AmazonS3Builder, bucket: &str, prefix: &str) -> Result<Self, BucketError> {
         let plain = settings.get_config_value(&AmazonS3ConfigKey::Client(ClientConfigKey::AllowHttp));
-        let plain = plain.is_some_and(|value| {
-            ["true", "1", "on", "yes", "y"].contains(&value.to_ascii_lowercase().as_str())
-        });
+        let plain = plain.is_some_and(|value| is_true(&value));
         let endpoint = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
         let endpoint = endpoint.iter().find_map(|key| settings.get_config_value(key)).unwrap_or_default();
         if !plain && endpoint.starts_with("http://") {
@@ -113,8 +111,7 @@ impl Bucket {
         quorate_http::tls::install_provider();
         let retry = RetryConfig { max_retries: 10, retry_timeout: RETRY_FOR, ..RetryConfig::default() };
         let options = options.with_timeout(REQUEST_TIMEOUT);
-        let region =
-            builder.get_config_value(&AmazonS3ConfigKey::Region).unwrap_or_else(|| DEFAULT_REGION.to_owned());
+        let settings = Settings::of(&builder);
         let store = builder
             .with_bucket_name(bucket)
             .with_checksum_algorithm(Checksum::SHA256)
@@ -122,7 +119,7 @@ impl Bucket {
             .with_client_options(options.clone())
             .build()
             .map_err(|error| failed(error.to_string()))?;
-        let objects = Objects::new(store, options, region, bucket, prefix)
+        let objects = Objects::new(store, options, settings, bucket, prefix)
             .map_err(|error| failed(format!("no thread can be started: {error}")))?;
         Ok(Self { objects, lease: Arc::default(), lease_seconds: LEASE_SECONDS, notice: Arc::new(|_| {}) })
     }

@@ -17,6 +17,7 @@ mod location;
 mod objects;
 mod record;
 mod retention;
+mod settings;
 mod signed;
 mod takeover;
 mod upkeep;

@@ -23,6 +23,8 @@ use object_store::{
 use quorate_archive::ArchiveError;
 use tokio::runtime::Runtime;
 
+use crate::settings::Settings;
+
 /// Pauses before a request is repeated whose connection was lost, each twice as long as the one before.
 const PAUSES: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(16)];
 
@@ -35,7 +37,7 @@ pub(crate) struct Objects {
 struct Inner {
     url: String,
     prefix: String,
-    region: String,
+    settings: Settings,
     store: Arc<AmazonS3>,
     options: ClientOptions,
     /// For the requests that the library does not send. Readers never need it.
@@ -74,7 +76,7 @@ impl Objects {
     pub(crate) fn new(
         store: AmazonS3,
         options: ClientOptions,
-        region: String,
+        settings: Settings,
         bucket: &str,
         prefix: &str,
     ) -> io::Result<Self> {
@@ -85,7 +87,7 @@ impl Objects {
             .build()?;
         let (url, prefix, store) = (format!("s3://{bucket}/{prefix}"), prefix.to_owned(), Arc::new(store));
         let inner =
-            Inner { url, prefix, region, store, options, client: OnceLock::new(), runtime: Some(runtime) };
+            Inner { url, prefix, settings, store, options, client: OnceLock::new(), runtime: Some(runtime) };
         Ok(Self { inner: Arc::new(inner) })
     }
 
@@ -97,8 +99,8 @@ impl Objects {
         }
     }
 
-    pub(crate) fn region(&self) -> &str {
-        &self.inner.region
+    pub(crate) fn settings(&self) -> &Settings {
+        &self.inner.settings
     }
 
     pub(crate) fn object(&self, name: &str) -> Path {

@@ -23,8 +23,6 @@ pub(crate) const BRIEF: u64 = 120;
 /// A lock is renewed once this part of its period has passed.
 const RENEWAL_DIVISOR: u64 = 20;
 
-const MODE: &str = "x-amz-object-lock-mode";
-const UNTIL: &str = "x-amz-object-lock-retain-until-date";
 const PUT_PERMISSION: &str = "s3:PutObjectRetention";
 
 /// What a bucket does with new objects.
@@ -62,6 +60,14 @@ struct DefaultRetention {
     mode: String,
     days: Option<u64>,
     years: Option<u64>,
+}
+
+/// The lock of an object.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct Lock {
+    mode: String,
+    retain_until_date: String,
 }
 
 impl Protection {
@@ -110,32 +116,44 @@ impl Retention {
     /// Locks the current version of an object for a whole period, unless that was done recently.
     pub(crate) fn renew(&self, name: &str) -> Result<(), ArchiveError> {
         let failed = || ArchiveError::io("renew the retention lock of", self.objects.path(name));
-        let head =
-            Request::of(Method::HEAD, name).send(&self.objects)?.require("s3:GetObject").map_err(failed())?;
-        let until = head.header(UNTIL).and_then(|date| DateTime::parse_from_rfc3339(date).ok());
-        let left = until.map_or(0, |date| seconds(date.to_utc())).saturating_sub(self.now());
+        let query = vec![("retention", String::new())];
+        let response =
+            Request { query: query.clone(), ..Request::of(Method::GET, name) }.send(&self.objects)?;
+        let lock: Lock = match response.status {
+            // For an object without a lock, MinIO responds with the former, and Amazon S3 with the latter.
+            StatusCode::BAD_REQUEST | StatusCode::NOT_FOUND => Lock::default(),
+            _ => response.require("s3:GetObjectRetention").and_then(|it| it.parse()).map_err(failed())?,
+        };
+        let until =
+            DateTime::parse_from_rfc3339(&lock.retain_until_date).map_or(0, |date| seconds(date.to_utc()));
+        let left = until.saturating_sub(self.now());
         if left >= self.period - self.interval() {
             return Ok(());
         }
         // A running lock cannot change its mode.
-        let mode = head.header(MODE).filter(|_| left > 0).unwrap_or(&self.mode);
+        let mode = if left > 0 { &lock.mode } else { &self.mode };
         let body = format!(
             r#"<Retention xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Mode>{mode}</Mode><RetainUntilDate>{}</RetainUntilDate></Retention>"#,
             self.date_in(self.period)
         );
-        let mut query = vec![("retention", String::new())];
-        query.extend(head.header("x-amz-version-id").map(|version| ("versionId", version.to_owned())));
         let request = Request { query, body: body.into(), ..Request::of(Method::PUT, name) };
         request.send(&self.objects)?.require(PUT_PERMISSION).map(drop).map_err(failed())
     }
 
     /// Like [`Objects::put`], with a lock of [`BRIEF`] seconds.
     pub(crate) fn put_briefly(&self, name: &str, bytes: &[u8], mode: PutMode) -> Result<bool, ArchiveError> {
+        let Some(mut headers) = self.objects.settings().encryption.clone() else {
+            return self.objects.put(name, bytes, mode);
+        };
         let condition = match mode {
             PutMode::Update(version) => ("if-match", version.e_tag.unwrap_or_default()),
             _ => ("if-none-match", "*".to_owned()),
         };
-        let headers = vec![condition, (MODE, self.mode.clone()), (UNTIL, self.date_in(BRIEF))];
+        headers.extend([
+            condition,
+            ("x-amz-object-lock-mode", self.mode.clone()),
+            ("x-amz-object-lock-retain-until-date", self.date_in(BRIEF)),
+        ]);
         let response = Request { headers, body: bytes.to_vec(), ..Request::of(Method::PUT, name) }
             .send(&self.objects)?;
         if matches!(response.status, StatusCode::PRECONDITION_FAILED | StatusCode::NOT_FOUND) {

@@ -61,9 +61,9 @@ impl Request {
     }
 
     fn send_once(&self, objects: &Objects) -> Result<io::Result<Response>, ArchiveError> {
-        let (request, client, region) = (self.clone(), objects.client()?, objects.region().to_owned());
+        let (request, client, settings) = (self.clone(), objects.client()?, objects.settings().clone());
         let sent = objects.wait("send a request", self.name(), move |store, object| {
-            let (request, client, region) = (request.clone(), client.clone(), region.clone());
+            let (request, client, settings) = (request.clone(), client.clone(), settings.clone());
             async move {
                 let object = request.name.as_ref().map(|_| object).unwrap_or_default();
                 // This is the only way to learn an object's URL. The signature in it is replaced, because a bucket may forbid it.
@@ -75,7 +75,9 @@ impl Request {
                 }
                 Ok(async {
                     let mut http = request.into_http(url.as_str())?;
-                    AwsAuthorizer::new(&credential, "s3", &region).try_authorize(&mut http, None)?;
+                    AwsAuthorizer::new(&credential, "s3", &settings.region)
+                        .with_request_payer(settings.is_request_payer)
+                        .try_authorize(&mut http, None)?;
                     let (head, body) = client.execute(http).await.map_err(io::Error::other)?.into_parts();
                     let body = body.bytes().await.map_err(io::Error::other)?.to_vec();
                     Ok(Response { status: head.status, headers: head.headers, body })
@@ -104,7 +106,7 @@ impl Request {
 }
 
 impl Response {
-    pub(crate) fn header(&self, name: &str) -> Option<&str> {
+    fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name)?.to_str().ok()
     }
 

@@ -4,7 +4,7 @@ use std::{
     io,
     sync::{
         Mutex, PoisonError,
-        atomic::{AtomicU32, Ordering},
+        atomic::{AtomicUsize, Ordering},
     },
 };
 
@@ -15,13 +15,13 @@ use quorate_time::clock::Stopwatch;
 use crate::{objects::Objects, retention::Protection, versions};
 
 /// Without a retention, old versions are removed after this many writes.
-const WRITES_PER_PRUNING: u32 = 8;
+const WRITES_PER_PRUNING: usize = 8;
 
 pub(crate) struct Upkeep {
     objects: Objects,
     lock: String,
     protection: Protection,
-    writes: AtomicU32,
+    writes: AtomicUsize,
     /// The time since the locks of all objects were renewed.
     renewed: Mutex<Option<Stopwatch>>,
 }
@@ -44,8 +44,8 @@ impl Upkeep {
         if is_versioned
             && (self.writes.fetch_add(1, Ordering::Relaxed) + 1).is_multiple_of(WRITES_PER_PRUNING)
         {
-            // `retain` reports a failure.
-            self.prune().ok();
+            // The lease cannot be renewed meanwhile, so only the newest versions are removed. `retain` reports a failure.
+            self.prune(2 * WRITES_PER_PRUNING).ok();
         }
         Ok(is_written)
     }
@@ -77,13 +77,13 @@ impl Upkeep {
                 }
             }
         }
-        self.prune().unwrap_or_else(|error| notice(&error.to_string()));
+        self.prune(usize::MAX).unwrap_or_else(|error| notice(&error.to_string()));
         Ok(())
     }
 
-    fn prune(&self) -> Result<(), ArchiveError> {
+    fn prune(&self, newest: usize) -> Result<(), ArchiveError> {
         [&self.lock, MANIFEST, UNFINISHED]
             .iter()
-            .try_for_each(|name| versions::prune(&self.objects, name, self.protection.retention()))
+            .try_for_each(|name| versions::prune(&self.objects, name, self.protection.retention(), newest))
     }
 }

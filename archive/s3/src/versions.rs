@@ -16,8 +16,12 @@ use crate::{
 
 /// How many versions of each object remain, with the current one.
 const KEPT: usize = 3;
-/// Versions up to this age in seconds may have had a brief lock. Older ones are not tried again until a whole period has passed.
-const RECENT: u64 = 900;
+/// A listing does not show which versions are locked. After this many refusals, only those that are older than a period are tried.
+const REFUSALS: usize = 4;
+/// The most removals in one call, so that a long history does not hold up a backup.
+const REMOVALS: usize = 1_000;
+/// The most versions that a store lists in one response.
+const PAGE: usize = 1_000;
 
 #[derive(Deserialize)]
 struct Page {
@@ -43,39 +47,47 @@ struct Version {
     last_modified: String,
 }
 
-/// Removes what the bucket's retention permits.
+/// Removes what the bucket's retention permits, among the `newest` versions.
 pub(crate) fn prune(
     objects: &Objects,
     name: &str,
     retention: Option<&Retention>,
+    newest: usize,
 ) -> Result<(), ArchiveError> {
-    let may_be_unlocked = |version: &Version| {
-        let Some(retention) = retention else { return true };
-        let written = DateTime::parse_from_rfc3339(&version.last_modified)
-            .map_or(u64::MAX, |date| seconds(date.to_utc()));
-        let age = retention.now().saturating_sub(written);
-        (BRIEF..RECENT).contains(&age) || age > retention.period
-    };
-    let versions = list(objects, name)?;
+    let (mut removals, mut refusals) = (0, 0);
     // While versioning is suspended, the next write takes the ID `null`.
-    for version in versions.into_iter().skip(KEPT).filter(|it| it.version_id != "null" && may_be_unlocked(it))
-    {
+    for version in list(objects, name, newest)?.into_iter().skip(KEPT).filter(|it| it.version_id != "null") {
+        if let Some(retention) = retention {
+            let written = DateTime::parse_from_rfc3339(&version.last_modified)
+                .map_or(u64::MAX, |date| seconds(date.to_utc()));
+            let locked_for = if refusals < REFUSALS { BRIEF } else { retention.period };
+            if retention.now().saturating_sub(written) <= locked_for {
+                continue;
+            }
+        }
         let request =
             Request { query: vec![("versionId", version.version_id)], ..Request::of(Method::DELETE, name) };
-        let removed = request.send(objects)?.require("s3:DeleteObjectVersion");
-        // A listing does not show which versions are still locked.
-        if retention.is_none() {
-            removed.map_err(failed(objects, name))?;
+        match request.send(objects)?.require("s3:DeleteObjectVersion") {
+            Ok(_) => removals += 1,
+            Err(_) if retention.is_some() => refusals += 1,
+            Err(error) => return Err(failed(objects, name)(error)),
+        }
+        if removals + refusals == REMOVALS {
+            break;
         }
     }
     Ok(())
 }
 
 /// Newest first. The manifests before a deletion are left out, because only they can bring back a backup that someone has deleted.
-fn list(objects: &Objects, name: &str) -> Result<Vec<Version>, ArchiveError> {
+fn list(objects: &Objects, name: &str, newest: usize) -> Result<Vec<Version>, ArchiveError> {
     let (key, mut versions) = (objects.object(name).to_string(), Vec::<Version>::new());
     loop {
-        let mut query = vec![("versions", String::new()), ("prefix", key.clone())];
+        let mut query = vec![
+            ("versions", String::new()),
+            ("prefix", key.clone()),
+            ("max-keys", newest.min(PAGE).to_string()),
+        ];
         if let Some(last) = versions.last() {
             query.extend([("key-marker", key.clone()), ("version-id-marker", last.version_id.clone())]);
         }
@@ -87,13 +99,13 @@ fn list(objects: &Objects, name: &str) -> Result<Vec<Version>, ArchiveError> {
             match item {
                 Item::DeleteMarker(_) if name == MANIFEST => return Ok(versions),
                 Item::Version(version) | Item::DeleteMarker(version) if version.key == key => {
-                    versions.push(version)
+                    versions.push(version);
                 }
                 Item::IsTruncated(is_truncated) => has_more = is_truncated,
                 _ => {}
             }
         }
-        if !has_more || versions.len() == before {
+        if !has_more || versions.len() == before || versions.len() >= newest {
             return Ok(versions);
         }
     }

@@ -109,11 +109,10 @@ impl Follower {
             open.writer.sweep()?;
             open.swept = Stopwatch::start();
         }
-        if is_due || is_first {
-            open.writer.retain()?;
-        }
+        // A failure leaves the writer intact, so the backup goes on until the next attempt.
+        let retained = if is_due || is_first { open.writer.retain() } else { Ok(()) };
         self.open = Some(open);
-        Ok(published)
+        Ok(retained.map(|()| published)?)
     }
 
     /// Releases the lock, and marks the backup as finished unless a write was interrupted.
