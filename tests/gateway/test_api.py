@@ -44,7 +44,8 @@ def test_keys_are_not_read_under_the_name_of_a_rotated_trail(work, api):
     api("PUT", "keys/k", {"value": "first"})
     api("GET", "keys/k")
     work.sh(f"env -u QUORATE_LEDGER sh -c 'quorate trail create {work.ledger} && quorate trail rotate {work.ledger}'")
-    eventually(lambda: http("GET", f"{api.base}/keys/k", headers={"Authorization": f"Bearer {api.key}"}).status_code == 409)
+    headers = {"Authorization": f"Bearer {api.key}"}
+    eventually(lambda: http("GET", f"{api.base}/keys/k", headers=headers).status_code == 409)
     for path in ["keys/k", "keys", "history/k"]:
         assert api("GET", path, status=409)["reason"] == "trail_rotated"
         assert "first" in json.dumps(api("GET", path, single_ledger=True))

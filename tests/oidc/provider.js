@@ -113,8 +113,8 @@ server.on('request', async (request, response) => {
   const asked = new URL(request.url, url)
   if (asked.pathname !== '/actions') return serve(request, response)
   const known = request.headers.authorization === 'Bearer job'
-  // GitHub's token service fails now and then, so this one fails the first request of a job.
-  if (known && !hasFailed) {
+  // GitHub's token service fails now and then, so this one fails once if the URL asks for that.
+  if (known && asked.searchParams.has('flaky') && !hasFailed) {
     hasFailed = true
     return response.writeHead(503).end()
   }

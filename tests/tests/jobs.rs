@@ -106,7 +106,8 @@ async fn where_tokens_name_their_key_nobody_else_comes_near() {
     denied(write(&liar).await, "does not know the caller");
     // GitHub Actions gives a job its token in this way.
     let github = machine(&cluster, "github", "");
-    let github = github.with("ACTIONS_ID_TOKEN_REQUEST_URL", format!("{}/actions?version=2", provider.url));
+    let github =
+        github.with("ACTIONS_ID_TOKEN_REQUEST_URL", format!("{}/actions?version=2&flaky", provider.url));
     ended(
         github.clone().with("ACTIONS_ID_TOKEN_REQUEST_TOKEN", "other").run(["login"]),
         2,
