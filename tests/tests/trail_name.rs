@@ -37,6 +37,17 @@ fn a_command_covers_the_whole_trail_or_refuses() {
 }
 
 #[test]
+fn a_running_watch_ends_at_a_rotation() {
+    let cluster = Cluster::start(1);
+    let script =
+        "cd && quorate trail create default && quorate put k early && { quorate watch --since 0 > log & }
+        until grep -q early log; do kill -0 $! || exit 1; sleep 0.2; done
+        quorate put k last && quorate trail rotate default && { wait $!; [ $? = 2 ]; } && grep -q last log";
+    let ran = run(&Shell::of(&cluster).operator(), 0, script);
+    assert!(ran.stderr.contains("--ledger default.trail.000002"), "{}", ran.stderr);
+}
+
+#[test]
 fn a_running_auditor_follows_a_rotation() {
     let cluster = Cluster::start(1);
     let shell = Shell::of(&cluster).operator();
