@@ -492,6 +492,11 @@ fn the_first_policy_verifies_exports(cluster: &Cluster) {
 
 fn the_current_policy_verifies_old_proofs(cluster: &Cluster) {
     operate(cluster, &["policy", "export", "--follow", "--out", "current.policy"]);
+    // Asking the cluster whether the ledger is a trail must not change the cosigners.
+    operate(cluster, &["policy", "export", "--out", "existing.policy"]);
+    operate(cluster, &["policy", "export", "--single-ledger", "--out", "offline.policy"]);
+    let read = |name| fs::read_to_string(cluster.path().join(name)).unwrap();
+    assert_eq!(read("existing.policy"), read("offline.policy"));
     let outcomes = || {
         let commands = ["verify --receipt old/put.tlog-proof", "verify --range old/rows.csv"];
         commands.map(|command| offline(cluster, "current.policy", command))

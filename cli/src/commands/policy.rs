@@ -157,16 +157,21 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             let may_be_trail = has_cluster && !single_ledger && names::check(ledger).is_ok();
             let follow = *follow || if_not_exists.is_set();
             let export = |policy| export(global, policy, out.as_deref(), *if_not_exists);
-            match policy_files::for_ledger(&policy, ledger) {
-                Some(policy) if !follow && !trail && !may_be_trail => export(policy),
-                _ => online(global, async |session| {
+            match policy_files::for_ledger(&policy, ledger).filter(|_| !follow && !trail) {
+                Some(existing) if !may_be_trail => export(existing),
+                existing => online(global, async |session| {
+                    let is_trail =
+                        *trail || (may_be_trail && rotation_of(&session.client, ledger).await?.is_some());
+                    if let Some(existing) = existing.filter(|_| !is_trail) {
+                        return export(existing);
+                    }
                     let policy = match follow {
                         true => {
                             follow::current_policy(global, session, *accept_weaker, *if_not_exists).await?
                         }
                         false => Policy::clone(&*session.ledger.policy().await?),
                     };
-                    if *trail || (may_be_trail && rotation_of(&session.client, ledger).await?.is_some()) {
+                    if is_trail {
                         return export(Ok(trail::policy(session, &policy).await?));
                     }
                     let policy = policy_files::for_ledger(&policy, ledger)
