@@ -301,6 +301,7 @@ mod tests {
         };
         let error = Bucket::from_settings(settings("false"), "backups", "prod").unwrap_err().to_string();
         assert!(error.contains("http://minio.example:9000 has no TLS") && error.contains("AWS_ALLOW_HTTP"));
+        Bucket::from_settings(settings("requester"), "backups", "prod").unwrap_err();
         Bucket::from_settings(settings("TRUE"), "backups", "prod").unwrap();
     }
 }

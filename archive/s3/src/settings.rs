@@ -15,7 +15,6 @@ pub(crate) struct Settings {
 impl Settings {
     pub(crate) fn of(builder: &AmazonS3Builder) -> Self {
         let get = |key: &str| builder.get_config_value(&key.parse().ok()?);
-        let is_set = |key| get(key).is_some_and(|value| is_true(&value));
         let headers = [
             ("x-amz-server-side-encryption", get("server_side_encryption")),
             ("x-amz-server-side-encryption-aws-kms-key-id", get("sse_kms_key_id")),
@@ -27,7 +26,8 @@ impl Settings {
         let headers = headers.into_iter().filter_map(|(name, value)| Some((name, value?)));
         Self {
             region: get("region").unwrap_or_else(|| DEFAULT_REGION.to_owned()),
-            is_request_payer: is_set("request_payer"),
+            is_request_payer: get("request_payer")
+                .is_some_and(|value| is_true(&value) || value.eq_ignore_ascii_case("requester")),
             encryption: get("sse_customer_key_base64").is_none().then(|| headers.collect()),
         }
     }
@@ -35,7 +35,7 @@ impl Settings {
 
 /// The spellings that the library accepts.
 pub(crate) fn is_true(value: &str) -> bool {
-    ["true", "1", "on", "yes", "y", "requester"].contains(&value.to_ascii_lowercase().as_str())
+    ["true", "1", "on", "yes", "y"].contains(&value.to_ascii_lowercase().as_str())
 }
 
 #[cfg(test)]

@@ -29,7 +29,7 @@ struct Page {
     items: Vec<Item>,
 }
 
-/// Versions and markers of deletion alternate, newest first.
+/// Versions and delete markers share one list, newest first.
 #[derive(Deserialize)]
 enum Item {
     Version(Version),
