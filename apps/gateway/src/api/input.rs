@@ -27,7 +27,7 @@ pub(super) struct Call {
     /// Has the caller's credentials.
     pub(super) client: Client,
     pub(super) ledger: Ledger,
-    pub(super) route: Route,
+    callers: Arc<Callers>,
     /// The rest of the path after the collection, such as a key with its slashes.
     pub(super) target: Vec<u8>,
     parameters: BTreeMap<String, Vec<u8>>,
@@ -57,7 +57,6 @@ impl FromRequest<Arc<Callers>> for Call {
             |position| percent_decode_str(head.uri.path().splitn(6, '/').nth(position).unwrap_or_default());
         let client = callers.client(&head.headers)?;
         let ledger = client.ledger(&*segment(3).decode_utf8_lossy());
-        let route = callers.route(&head.headers, ledger.name())?;
         if head.extensions.get::<Conditional>().is_none() {
             reject_conditions(&head.method, &head.headers)?;
         }
@@ -78,7 +77,7 @@ impl FromRequest<Arc<Callers>> for Call {
         Ok(Self {
             client,
             ledger,
-            route,
+            callers: Arc::clone(callers),
             target,
             parameters,
             method: head.method,
@@ -89,6 +88,10 @@ impl FromRequest<Arc<Callers>> for Call {
 }
 
 impl Call {
+    pub(super) fn route(&self) -> Result<Route, Problem> {
+        self.callers.route(&self.headers, self.ledger.name())
+    }
+
     pub(super) fn bytes(&self, name: &str) -> Option<&[u8]> {
         self.parameters.get(name).map(Vec::as_slice).filter(|value| !value.is_empty())
     }

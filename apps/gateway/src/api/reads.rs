@@ -45,7 +45,7 @@ impl Position {
 /// which values have expired.
 async fn read_position(call: &Call, cursor: Option<u64>) -> Result<(Option<u64>, Option<Micros>), Problem> {
     // The first ledger of a trail would prove that later events do not exist.
-    if !call.flag("single_ledger")? && call.route.is_rotated(ROTATION_CHECK).await? {
+    if !call.flag("single_ledger")? && call.route()?.is_rotated(ROTATION_CHECK).await? {
         let detail = "this name stands for a trail of several ledgers; name a later one, or add single_ledger=true for the first";
         return Err(Problem::new(StatusCode::CONFLICT, "trail_rotated", detail));
     }
