@@ -4,7 +4,7 @@ mod results;
 
 use std::io::Read as _;
 
-use quorate_mirror::{Error, Mirror, Source, Target, Verified};
+use quorate_mirror::{Cell, Error, Mirror, Source, Target, Verified};
 
 pub(super) use self::results::csv_line;
 use crate::args::{ArchiveArgs, Global, RowFormat};
@@ -12,7 +12,6 @@ use crate::copy::{self, LocalCopy, SourceArgs};
 use crate::error::{CliError, Exit};
 use crate::output::text;
 use crate::session::{Session, reading};
-use quorate_mirror::Cell;
 
 /// Query a ledger or a trail with SQL, through a verified local copy
 #[derive(Debug, clap::Args)]
@@ -75,6 +74,10 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             "give a query, or use another output format",
         ));
     }
+    let bind = |text: &String| {
+        if args.text_params { Ok(Cell::Text(text.clone())) } else { Cell::parameter(text) }
+    };
+    let parameters = args.parameters.iter().map(bind).collect::<Result<Vec<_>, _>>()?;
     copy::require_cluster(&args.archives)?;
     reading(global, &args.archives, async |session| {
         let mut source = args.source.open(session).await?;
@@ -94,10 +97,6 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         let mut snapshot = copy::snapshot_of(session, mirror, Some(&mut source)).await?;
         let not_json = snapshot.events_not_json().await?;
         let updated = &snapshot.updated;
-        let bind = |text: &String| {
-            if args.text_params { Ok(Cell::Text(text.clone())) } else { Cell::parameter(text) }
-        };
-        let parameters = args.parameters.iter().map(bind).collect::<Result<Vec<_>, _>>()?;
         let count = snapshot.query(statement, &parameters, |columns, rows| {
             results::print(session, format, updated, not_json, &columns, rows)
         })??;
