@@ -74,7 +74,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     }
     reading(global, &args.archive, async |session| {
         let key = args.key.bytes()?;
-        if may_be_rotated(session, args.max_staleness).await? {
+        if !args.trail.single_ledger && may_be_rotated(session, args.max_staleness).await? {
             args.trail.require_one(&session.ledger).await?;
         }
         let at = args.at.index(&session.ledger).await?;
