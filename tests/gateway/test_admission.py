@@ -1,13 +1,11 @@
 """Admission control at a real API server, with images in a real registry."""
 
-import contextlib
 import itertools
 import json
 import signal
 import sys
 
 import pytest
-import requests
 
 from admission import Admission, Kubernetes, pod, pull_secret, refusal, workloads
 from harness import ROOT, Workspace, eventually, http
@@ -157,10 +155,10 @@ def check_errors(admission: Admission, team: str, image: str) -> None:
     assert not shown(admission.metrics() + admission.gateway.log.read_text())
     # A user can also make a call fail, with a short timeout.
     admission.gateway.send_signal(signal.SIGSTOP)
-    # The API server drops the connection if its own timeout expires while it reports that of the webhook.
-    with contextlib.suppress(requests.ConnectionError, requests.exceptions.ChunkedEncodingError):
-        response = kubernetes.create(team, pod(image), "?timeout=300ms")
-        assert not response.ok and shown(f"{response.headers} {response.text}") <= own
+    # The API server drops the connection if its own timeout expires while it reports that of the webhook, so this
+    # waits for a response. It is wrapped in a list, because one with an error status is false.
+    [response] = eventually(lambda: [kubernetes.create(team, pod(image), "?timeout=300ms")])
+    assert not response.ok and shown(f"{response.headers} {response.text}") <= own
     admission.stop()
     response = kubernetes.create(team, pod(image))
     assert response.status_code == 500 and shown(f"{response.headers} {response.text}") == own
