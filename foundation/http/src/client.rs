@@ -3,14 +3,28 @@
 use std::error::Error;
 use std::iter::successors;
 
+use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder, Response};
 
-use crate::tls;
+use crate::{proxy, tls};
+
+const MAX_REDIRECTS: usize = 3;
 
 /// Starts to build an HTTP client. The caller sets the timeouts and the policy for redirects.
 pub fn client() -> ClientBuilder {
     tls::install_provider();
-    Client::builder().user_agent(concat!("quorate/", env!("CARGO_PKG_VERSION")))
+    let proxy = proxy::from_variables(|name| std::env::var(name).ok());
+    Client::builder().user_agent(concat!("quorate/", env!("CARGO_PKG_VERSION"))).proxy(proxy)
+}
+
+/// Follows a redirection only to HTTPS, so that a server cannot point the client at a plaintext service on the client's own machine.
+pub fn https_redirects() -> Policy {
+    Policy::custom(|attempt| {
+        match attempt.url().scheme() == "https" && attempt.previous().len() <= MAX_REDIRECTS {
+            true => attempt.follow(),
+            false => attempt.error("a redirection is not to HTTPS, or there are too many"),
+        }
+    })
 }
 
 /// Reads the body of a response. Returns `None` as soon as it exceeds `limit` bytes.

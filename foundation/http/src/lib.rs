@@ -3,7 +3,11 @@
 
 #[cfg(feature = "client")]
 mod client;
+#[cfg(feature = "client")]
+mod proxy;
 pub mod tls;
 
 #[cfg(feature = "client")]
-pub use client::{causes, client, read_body, root_cause};
+pub use client::{causes, client, https_redirects, read_body, root_cause};
+#[cfg(feature = "client")]
+pub use proxy::is_loopback;

@@ -8,7 +8,6 @@ use std::{
 
 use jsonwebtoken::{AlgorithmFamily, Header, decode_header, errors::ErrorKind};
 use quorate_core::login::{IssuerRecord, UrlError, is_same_issuer, validate_url};
-use reqwest::redirect::{Attempt, Policy};
 use serde::{Deserialize, de::DeserializeOwned};
 
 use super::{key_set::KeySet, signatures};
@@ -22,7 +21,6 @@ const PAUSE: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest answer, bytes.
 const MAX_ANSWER: usize = 256 << 10;
-const MAX_REDIRECTS: usize = 3;
 
 /// Why it is not known whether an issuer signed a token, or known that it did not.
 #[derive(Debug, thiserror::Error)]
@@ -168,18 +166,10 @@ async fn fetch(issuer: &IssuerRecord) -> Result<KeySet, FetchError> {
     get(&metadata.jwks_uri).await
 }
 
-/// Follows a redirection only to HTTPS, so that an issuer cannot point the node at a plaintext service on its own machine.
-fn follow(attempt: Attempt<'_>) -> reqwest::redirect::Action {
-    match attempt.url().scheme() == "https" && attempt.previous().len() <= MAX_REDIRECTS {
-        true => attempt.follow(),
-        false => attempt.error("a redirection is not to HTTPS, or there are too many"),
-    }
-}
-
 /// Reads a small JSON document.
 async fn get<T: DeserializeOwned>(url: &str) -> Result<T, FetchError> {
     validate_url(url)?;
-    let client = quorate_http::client().redirect(Policy::custom(follow)).timeout(TIMEOUT).build()?;
+    let client = quorate_http::client().redirect(quorate_http::https_redirects()).timeout(TIMEOUT).build()?;
     let response = client.get(url).send().await?.error_for_status()?;
     let body = quorate_http::read_body(response, MAX_ANSWER).await?;
     let body = body.ok_or_else(|| FetchError::TooLarge { url: url.to_owned() })?;
