@@ -44,6 +44,11 @@ pub(crate) fn client(redirections: usize) -> Result<Client, HttpError> {
     Ok(quorate_http::client().timeout(TIMEOUT).redirect(redirect::Policy::limited(redirections)).build()?)
 }
 
+/// A client for a provider's metadata, which says where secrets are sent.
+pub(crate) fn metadata_client() -> Result<Client, HttpError> {
+    Ok(quorate_http::client().timeout(TIMEOUT).redirect(quorate_http::https_redirects()).build()?)
+}
+
 /// The status and body of the response.
 pub(crate) async fn send(request: RequestBuilder) -> Result<(StatusCode, Vec<u8>), HttpError> {
     let response = request.send().await?;

@@ -20,6 +20,8 @@ const USUAL_SCOPES: [&str; 4] = ["profile", "email", "groups", "offline_access"]
 
 /// The least time between two polls, whatever the provider allows.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
+/// The most time between two polls after failures. The library's limit of 10 s would shorten the interval of a slower provider.
+const MAX_INTERVAL: Duration = Duration::from_secs(30);
 
 /// What a person must do to confirm a login.
 #[derive(Debug, Clone)]
@@ -53,11 +55,18 @@ pub(super) async fn authorise(
     provider: &Provider,
     show: impl FnOnce(&Confirmation),
 ) -> Result<(Zeroizing<String>, Option<Refresh>), ProviderError> {
-    let flow = DeviceFlow::discover(provider).await?;
-    let (code, verifier) = flow.start().await?;
+    let mut flow = DeviceFlow::discover(provider).await?;
+    let (code, verifier) = match flow.start().await {
+        Err(error) if flow.switch_method(&error) => flow.start().await,
+        started => started,
+    }?;
     let url = code.verification_uri_complete().map_or(&**code.verification_uri(), |url| url.secret());
     show(&Confirmation { url: url.clone(), code: code.user_code().secret().clone() });
-    let tokens = flow.poll(&code, verifier).await?;
+    // Some providers authenticate the client only here.
+    let tokens = match flow.poll(&code, verifier.as_ref()).await {
+        Err(error) if flow.switch_method(&error) => flow.poll(&code, verifier.as_ref()).await,
+        tokens => tokens,
+    }?;
     let mut refresh = tokens.refresh_token().map(|token| Refresh {
         registration: flow.registration,
         refresh_token: token.secret().clone(),
@@ -103,7 +112,7 @@ impl Metadata {
 impl DeviceFlow {
     async fn discover(provider: &Provider) -> Result<Self, ProviderError> {
         let place = format!("{}/.well-known/openid-configuration", provider.url.trim_end_matches('/'));
-        let metadata: Metadata = http::json(http::client(0)?.get(place)).await?;
+        let metadata: Metadata = http::json(http::metadata_client()?.get(place)).await?;
         if !is_same_issuer(&provider.url, &metadata.issuer) {
             return Err(ProviderError::OtherIssuer(metadata.issuer));
         }
@@ -118,6 +127,16 @@ impl DeviceFlow {
                 client_secret: provider.client_secret.clone(),
             },
         })
+    }
+
+    /// Returns whether the secret will now be sent in the other way. The metadata lists the methods of the provider, but each
+    /// client may be registered for only one of them.
+    fn switch_method(&mut self, error: &ProviderError) -> bool {
+        let ProviderError::Refused { error, .. } = error else { return false };
+        let is_unauthenticated = error == "invalid_client" || error.starts_with(&format!("{HTTP_ERROR}401"));
+        let switches = is_unauthenticated && !self.registration.client_secret.is_empty();
+        self.registration.client_secret_basic ^= switches;
+        switches
     }
 
     /// Requests a code, with PKCE (RFC 7636) if the provider demands it.
@@ -158,12 +177,14 @@ impl DeviceFlow {
     async fn poll(
         &self,
         code: &StandardDeviceAuthorizationResponse,
-        verifier: Option<PkceCodeVerifier>,
+        verifier: Option<&PkceCodeVerifier>,
     ) -> Result<Tokens, ProviderError> {
         let client = self.registration.client()?;
-        let mut request = client.exchange_device_access_token(code);
+        let mut request = client
+            .exchange_device_access_token(code)
+            .set_max_backoff_interval(MAX_INTERVAL.max(code.interval()));
         if let Some(verifier) = verifier {
-            request = request.add_extra_param("code_verifier", verifier.into_secret());
+            request = request.add_extra_param("code_verifier", verifier.secret().clone());
         }
         let sleep = |interval: Duration| tokio::time::sleep(interval.max(MIN_INTERVAL));
         request.request_async(&self.transport, sleep, None).await.map_err(failure)
@@ -172,7 +193,47 @@ impl DeviceFlow {
 
 #[cfg(test)]
 mod tests {
+    use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+    use std::net::TcpListener;
+
+    use serde_json::json;
+
     use super::*;
+
+    /// A provider that lists no methods. Requests whose path contains `checked` must have the secret in the header, and any
+    /// other request may have it in the body.
+    fn serve(checked: &'static str) -> String {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        // One document serves as the metadata, the code and the tokens.
+        let document = json!({"issuer": url, "token_endpoint": format!("{url}/oauth/token"), "device_code": "d",
+            "user_code": "u", "verification_uri": url, "access_token": "a", "id_token": "id", "refresh_token": "r"});
+        std::thread::spawn(move || {
+            for stream in listener.incoming() {
+                let (mut stream, mut head) = (BufReader::new(stream.unwrap()), String::new());
+                while stream.read_line(&mut head).unwrap() > 2 {}
+                let length =
+                    head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+                stream.read_exact(&mut vec![0; length.unwrap_or(0)]).unwrap();
+                let (status, body) = match head.contains(checked) && !head.contains("authorization: Basic") {
+                    true => (401, json!({"error": "invalid_client"})),
+                    false => (200, document.clone()),
+                };
+                write!(stream.get_mut(), "HTTP/1.1 {status} -\r\nconnection: close\r\n\r\n{body}").unwrap();
+            }
+        });
+        url
+    }
+
+    #[tokio::test]
+    async fn the_secret_is_sent_in_the_way_for_which_the_client_is_registered() {
+        for (checked, is_basic) in [("/oauth/", true), ("/oauth/token", true), ("/none", false)] {
+            let (client_id, client_secret) = ("quorate".to_owned(), "secret".to_owned());
+            let provider = Provider { url: serve(checked), client_id, client_secret, ..Provider::default() };
+            let (token, refresh) = authorise(&provider, |_| {}).await.unwrap();
+            assert_eq!((token.as_str(), refresh.unwrap().registration.client_secret_basic), ("id", is_basic));
+        }
+    }
 
     fn metadata(token_endpoint: &str) -> Metadata {
         Metadata {
