@@ -28,5 +28,5 @@ pub use place::ImagePlace;
 pub use registry::fuzz_registry_documents;
 pub use registry::{Attachment, Attachments, PullSecret, Registries, RegistryImage, Unread};
 #[cfg(feature = "repositories")]
-pub(super) use registry::{download, fetch, is_loopback};
+pub(super) use registry::{download, fetch};
 pub use store::Layers;

@@ -11,7 +11,7 @@ use reqwest::Url;
 use super::checksum::Checksum;
 use crate::error::Error;
 use crate::source::compression::unpack;
-use crate::source::image::{download, fetch, is_loopback};
+use crate::source::image::{download, fetch};
 
 /// The limits for one file, as it is stored and after decompression.
 const MAX_STORED: usize = 256 << 20;
@@ -40,7 +40,7 @@ impl Location {
     pub(super) fn is_local(&self) -> bool {
         match self {
             Self::Path(_) => true,
-            Self::Url(url) => is_loopback(url),
+            Self::Url(url) => quorate_http::is_loopback(url),
         }
     }
 

@@ -23,7 +23,7 @@ use crate::error::ImageError;
 /// A helper may ask the user to unlock a keychain.
 const HELPER_TIMEOUT: Duration = Duration::from_secs(60);
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct AuthFile {
     auths: Option<BTreeMap<String, Entry>>,
@@ -38,6 +38,7 @@ struct Entry {
     username: String,
     password: String,
     identitytoken: String,
+    registrytoken: String,
 }
 
 #[derive(Deserialize)]
@@ -71,36 +72,63 @@ impl PullSecret {
     }
 }
 
-/// Returns the credential from the first file that has one for the repository.
+/// Returns the credential from the first source that has one for the repository.
 pub(super) async fn find(settings: &Settings, image: &Reference) -> Result<Option<Credential>, ImageError> {
-    for path in &settings.auth_files {
-        let Some(file) = read(path)? else { continue };
-        let helper = best_match(file.cred_helpers.as_ref(), image).or(file.creds_store.as_ref());
-        if let Some(helper) = helper.filter(|name| !name.is_empty()) {
-            let program = format!("docker-credential-{helper}");
-            let found = ask_helper(&program, settings, &image.registry).await;
-            if let Some(found) = found.map_err(|problem| unusable(path, format!("{program} {problem}")))? {
-                return Ok(Some(found));
-            }
+    if let Some(path) = &settings.named_auth_file {
+        let file = read(path)?
+            .ok_or_else(|| unusable(path, "REGISTRY_AUTH_FILE names it, but it does not exist"))?;
+        if let Some(found) = file.credential(path, settings, image).await? {
+            return Ok(Some(found));
         }
-        if let Some(entry) = best_match(file.auths.as_ref(), image)
-            && let Some(found) = entry.credential().map_err(|problem| unusable(path, problem))?
-        {
+    }
+    if let Some(config) = &settings.auth_config {
+        let name = Path::new("DOCKER_AUTH_CONFIG");
+        // GitLab passes on the variable of its runner, whose helpers a job does not have. Docker does not run them either.
+        let file = AuthFile { auths: parse(name, config.as_encoded_bytes())?.auths, ..AuthFile::default() };
+        if let Some(found) = file.credential(name, settings, image).await? {
+            return Ok(Some(found));
+        }
+    }
+    for path in &settings.auth_files {
+        if let Some(found) = read(path)?.unwrap_or_default().credential(path, settings, image).await? {
             return Ok(Some(found));
         }
     }
     Ok(None)
 }
 
+impl AuthFile {
+    /// As for Docker, a helper replaces the entries of the file, which `docker logout` may have left behind.
+    async fn credential(
+        &self,
+        path: &Path,
+        settings: &Settings,
+        image: &Reference,
+    ) -> Result<Option<Credential>, ImageError> {
+        let helper = best_match(self.cred_helpers.as_ref(), image).or(self.creds_store.as_ref());
+        if let Some(helper) = helper.filter(|name| !name.is_empty()) {
+            let program = format!("docker-credential-{helper}");
+            let found = ask_helper(&program, settings, &image.registry).await;
+            return found.map_err(|problem| unusable(path, format!("{program} {problem}")));
+        }
+        let entry = best_match(self.auths.as_ref(), image);
+        entry.map_or(Ok(None), Entry::credential).map_err(|problem| unusable(path, problem))
+    }
+}
+
 fn read(path: &Path) -> Result<Option<AuthFile>, ImageError> {
     match std::fs::read(path) {
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(None),
         Err(error) => Err(unusable(path, error)),
-        Ok(bytes) if bytes.trim_ascii().is_empty() => Ok(None),
-        Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| {
-            unusable(path, format!("it is malformed at line {}, column {}", error.line(), error.column()))
-        }),
+        Ok(bytes) if bytes.trim_ascii().is_empty() => Ok(Some(AuthFile::default())),
+        Ok(bytes) => parse(path, &bytes).map(Some),
     }
+}
+
+fn parse(path: &Path, json: &[u8]) -> Result<AuthFile, ImageError> {
+    serde_json::from_slice(json).map_err(|error| {
+        unusable(path, format!("it is malformed at line {}, column {}", error.line(), error.column()))
+    })
 }
 
 /// A key is a host, a URL whose path is ignored, or, for Podman, a host with a namespace. The longest namespace wins.
@@ -134,6 +162,9 @@ impl Entry {
             username: username.to_owned(),
             password: password.to_owned(),
         };
+        if !self.registrytoken.is_empty() {
+            return Ok(Some(Credential::RegistryToken(self.registrytoken.clone())));
+        }
         if !self.identitytoken.is_empty() {
             return Ok(Some(Credential::IdentityToken(self.identitytoken.clone())));
         }
@@ -209,9 +240,16 @@ mod tests {
             settings.auth_files.push(dir.path().join(number.to_string()));
             std::fs::write(dir.path().join(number.to_string()), file.to_string()).unwrap();
         }
+        name_in(&settings, image).await
+    }
+
+    async fn name_in(settings: &Settings, image: &str) -> Result<Option<String>, String> {
         let found =
-            find(&settings, &Reference::parse(image).unwrap()).await.map_err(|error| error.to_string())?;
-        Ok(found.map(|(Credential::Password { username: text, .. } | Credential::IdentityToken(text))| text))
+            find(settings, &Reference::parse(image).unwrap()).await.map_err(|error| error.to_string())?;
+        Ok(found.map(|found| match found {
+            Credential::Password { username, .. } => username,
+            Credential::IdentityToken(token) | Credential::RegistryToken(token) => token,
+        }))
     }
 
     fn login(user: &str) -> Value {
@@ -237,6 +275,35 @@ mod tests {
         }
     }
 
+    #[tokio::test]
+    async fn the_variables_come_before_the_default_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let [named, default] = ["named", "default"].map(|name| dir.path().join(name));
+        let logins = |user: &str, hosts: &[&str]| json!({"auths": BTreeMap::from_iter(hosts.iter().map(|host| (format!("{host}.example"), login(user))))});
+        std::fs::write(&default, logins("default", &["a", "b", "c"]).to_string()).unwrap();
+        let mut config = logins("variable", &["a", "b"]);
+        config["credsStore"] = "absent".into();
+        let mut settings = Settings {
+            named_auth_file: Some(named.clone()),
+            auth_config: Some(config.to_string().into()),
+            auth_files: vec![default],
+            ..Settings::default()
+        };
+        assert!(name_in(&settings, "a.example/app").await.unwrap_err().contains("does not exist"));
+        std::fs::write(&named, logins("named", &["a"]).to_string()).unwrap();
+        for (image, user) in
+            [("a.example/app", "named"), ("b.example/app", "variable"), ("c.example/app", "default")]
+        {
+            assert_eq!(name_in(&settings, image).await.unwrap().as_deref(), Some(user));
+        }
+        settings.auth_config = Some("secret".into());
+        let error = name_in(&settings, "c.example/app").await.unwrap_err();
+        assert!(
+            error.starts_with("DOCKER_AUTH_CONFIG: it is malformed") && !error.contains("secret"),
+            "{error}"
+        );
+    }
+
     #[test]
     fn a_pull_secret_has_either_format_and_may_use_wildcards() {
         let auths = json!({"*.r.example": login("any"), "eu.r.example": login("eu")});
@@ -256,7 +323,8 @@ mod tests {
 
     #[tokio::test]
     async fn helpers_are_asked() {
-        let files = [json!({"credsStore": "sh", "credHelpers": {"gone.example": "gone"}})];
+        let files = [json!({"credsStore": "sh", "credHelpers": {"gone.example": "gone"},
+            "auths": {"r.example": login("stale")}})];
         for (image, expected) in
             [("alpine", Some("hub")), ("token.example/a", Some("refresh")), ("r.example/a", None)]
         {

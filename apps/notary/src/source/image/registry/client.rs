@@ -9,6 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http_auth::ChallengeRef;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use quorate_http::is_loopback;
 use reqwest::header::{HeaderMap, HeaderValue, LINK, WWW_AUTHENTICATE};
 use reqwest::{Method, StatusCode, Url};
 use serde_json::Value;
@@ -19,7 +20,7 @@ use super::credential::Credential;
 use super::reference::Reference;
 use super::route::Route;
 use super::settings::Settings;
-use super::transport::{Reply, Request, is_loopback};
+use super::transport::{Reply, Request};
 use crate::error::ImageError;
 
 const MANIFEST_TYPES: &str = "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json, \
@@ -236,6 +237,9 @@ impl<'a> Client<'a> {
         headers: &HeaderMap,
         credential: Option<Credential>,
     ) -> Result<Option<HeaderValue>, ImageError> {
+        if let Some(Credential::RegistryToken(token)) = &credential {
+            return Ok(sensitive(format!("Bearer {token}")));
+        }
         let challenges = challenges(headers);
         match offered(&challenges, "Bearer") {
             Some(challenge) => {

@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use quorate_core::hash::Hash;
+use quorate_http::is_loopback;
 use reqwest::header::HeaderValue;
 use reqwest::{StatusCode, Url};
 use tokio::sync::{OnceCell, Semaphore};
@@ -17,7 +18,7 @@ use tokio::time::Instant;
 
 use super::route::Server;
 use super::settings::Settings;
-use super::transport::{Reply, Request, Transport, is_loopback};
+use super::transport::{Reply, Request, Transport};
 use crate::error::ImageError;
 
 const LIFETIME: Duration = Duration::from_secs(600);

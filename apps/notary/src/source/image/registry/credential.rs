@@ -9,4 +9,6 @@ pub(super) enum Credential {
     },
     /// An OAuth 2 refresh token, which the token service exchanges for an access token.
     IdentityToken(String),
+    /// An access token, which is sent to the registry as it is.
+    RegistryToken(String),
 }

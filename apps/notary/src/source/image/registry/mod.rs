@@ -40,5 +40,3 @@ pub(super) use image::read;
 pub use image::{Registries, RegistryImage};
 pub use referrers::{Attachment, Attachments, Unread};
 pub(super) use settings::Settings;
-#[cfg(feature = "repositories")]
-pub(in super::super) use transport::is_loopback;

@@ -12,7 +12,11 @@ use crate::error::ImageError;
 
 #[derive(Clone, Default)]
 pub(in super::super) struct Settings {
-    /// In order of precedence.
+    /// `REGISTRY_AUTH_FILE`, which must exist.
+    pub(super) named_auth_file: Option<PathBuf>,
+    /// The content of `DOCKER_AUTH_CONFIG`, which comes next.
+    pub(super) auth_config: Option<OsString>,
+    /// The remaining files, in order of precedence.
     pub(super) auth_files: Vec<PathBuf>,
     /// Each may have a subdirectory for a registry.
     pub(super) certificate_directories: Vec<PathBuf>,
@@ -47,7 +51,9 @@ impl Settings {
             Some("/etc/docker/certs.d".into()),
         ];
         Self {
-            auth_files: [podman, docker].into_iter().chain(defaults).flatten().collect(),
+            named_auth_file: podman,
+            auth_config: variable("DOCKER_AUTH_CONFIG").filter(|value| !value.is_empty()),
+            auth_files: [docker].into_iter().chain(defaults).flatten().collect(),
             certificate_directories: directories.into_iter().flatten().collect(),
             path: variable("PATH"),
         }
@@ -115,7 +121,8 @@ mod tests {
             ];
             let variable =
                 |name: &str| set.iter().find(|(key, _)| *key == name).map(|(_, value)| value.into());
-            Settings::new(variable, false).auth_files
+            let settings = Settings::new(variable, false);
+            Vec::from_iter(settings.named_auth_file.into_iter().chain(settings.auth_files))
         };
         let defaults =
             ["/h/.docker/config.json", "/r/containers/auth.json", "/h/.config/containers/auth.json"];

@@ -364,7 +364,8 @@ fn token() -> (String, String) {
 fn a_token_service_is_asked_with_each_kind_of_credential() {
     let Some(setup) = Setup::new() else { return };
     let ((token, certificate), mut overloads) =
-        (token(), ["429 Too Many Requests", "503 Unavailable"].into_iter());
+        (token(), ["408 Timeout", "429 Too Many Requests", "503 Unavailable"].into_iter());
+    let issued = json!({"registrytoken": token});
     let (service, requests) = serve(move |request| {
         let has = |text: &str| request.contains(text);
         let field = match overloads.next() {
@@ -383,7 +384,10 @@ fn a_token_service_is_asked_with_each_kind_of_credential() {
         "rootcertbundle": setup.write("token.crt", certificate)});
     let registry = setup.start(json!({"auth": {"token": auth}}));
     setup.assert_readable(&registry);
-    assert_eq!(requests.try_iter().count(), 3);
+    assert_eq!(requests.try_iter().count(), 4);
+    setup.log_in(&registry, issued);
+    setup.assert_readable(&registry);
+    assert_eq!(requests.try_iter().count(), 0);
     for (entry, sent) in
         [(password("secret"), "authorization: Basic"), (json!({"identitytoken": "a&secret"}), "POST")]
     {
@@ -464,7 +468,7 @@ fn a_misbehaving_server_causes_a_clear_error() {
         ("200 OK", vec![b' '; 5 << 20], "larger than 4 MiB"),
         ("200 OK", b"<html>".to_vec(), "does not describe a container image"),
         ("200 OK", traversal.into(), "not named by a SHA-256"),
-        ("307 Again\r\nlocation: /v2/app/manifests/latest", Vec::new(), "more than 5 redirects"),
+        ("307 Again\r\nlocation: /v2/app/manifests/latest", Vec::new(), "more than 10 redirects"),
         ("500 Broken\r\nretry-after: 0", Vec::new(), "status 500"),
         ("429 Later\r\nretry-after: 3600", Vec::new(), "status 429"),
     ] {

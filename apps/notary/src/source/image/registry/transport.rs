@@ -6,11 +6,11 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_http::is_loopback;
 use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, LOCATION, RETRY_AFTER};
 use reqwest::{Certificate, Client, Identity, Method, Response, StatusCode, Url, redirect};
 use tokio::sync::OwnedSemaphorePermit;
@@ -20,7 +20,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Shorter than the time after which load balancers usually drop an idle connection without notice.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-const MAX_REDIRECTS: usize = 5;
+const MAX_REDIRECTS: usize = 10;
 const RETRY_DELAYS: [Duration; 3] =
     [Duration::from_millis(200), Duration::from_secs(1), Duration::from_secs(3)];
 /// A server that asks for a longer delay is not retried.
@@ -100,8 +100,8 @@ pub(super) struct Transport {
     allows_http: bool,
     /// The URL of a mirror, whose origin may use plain HTTP.
     mirror: Option<Url>,
-    /// Keyed by whether the URL uses TLS, whether it is on the loopback interface, and whether the request is anonymous.
-    clients: Mutex<BTreeMap<(bool, bool, bool), Client>>,
+    /// Keyed by whether the URL uses TLS, and whether the request is anonymous.
+    clients: Mutex<BTreeMap<(bool, bool), Client>>,
 }
 
 impl Transport {
@@ -119,8 +119,8 @@ impl Transport {
         let mut delays = RETRY_DELAYS.into_iter();
         loop {
             let reply = self.follow(request).await?;
-            let is_transient =
-                reply.status == StatusCode::TOO_MANY_REQUESTS || reply.status.is_server_error();
+            // nginx responds with 499 if a proxy in front of it gives up, and 501 stands for an API that the registry lacks.
+            let is_transient = matches!(reply.status.as_u16(), 408 | 429 | 499 | 500 | 502..600);
             let asked = reply.headers.get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
             match delays.next().map(|delay| asked.map_or(delay, Duration::from_secs)) {
                 Some(delay) if is_transient && delay <= MAX_RETRY_AFTER => tokio::time::sleep(delay).await,
@@ -159,8 +159,8 @@ impl Transport {
             let builder = builder.header(ACCEPT, request.accept);
             let again = builder.try_clone();
             let response = match (builder.send().await, again) {
-                // The server may have closed a kept connection just as it was used again.
-                (Err(error), Some(again)) if !error.is_connect() && !error.is_timeout() => again.send().await,
+                // The server may have closed a kept connection just as it was used again, or reset a new one.
+                (Err(error), Some(again)) if !error.is_timeout() => again.send().await,
                 (response, _) => response,
             };
             let response = response.map_err(root_cause).map_err(failed)?;
@@ -181,7 +181,7 @@ impl Transport {
             return Err("HTTPS is required, except for a registry on the loopback interface".to_owned());
         }
         let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
-        let vacant = match clients.entry((is_tls, is_local, is_anonymous)) {
+        let vacant = match clients.entry((is_tls, is_anonymous)) {
             Entry::Occupied(known) => return Ok(known.get().clone()),
             Entry::Vacant(vacant) => vacant,
         };
@@ -196,17 +196,8 @@ impl Transport {
         if let Some(identity) = self.tls.identity.clone().filter(|_| !is_anonymous) {
             builder = builder.identity(identity);
         }
-        // A proxy would reach its own loopback interface, and could read credentials.
-        if is_local {
-            builder = builder.no_proxy();
-        }
         Ok(vacant.insert(builder.build().map_err(root_cause)?).clone())
     }
-}
-
-pub(crate) fn is_loopback(url: &Url) -> bool {
-    let host = url.host_str().unwrap_or_default();
-    host == "localhost" || host.trim_matches(['[', ']']).parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
 fn root_cause(error: reqwest::Error) -> String {
