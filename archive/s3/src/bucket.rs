@@ -1,40 +1,31 @@
 //! Storage for an archive in a part of a bucket.
 
 use std::{
+    collections::BTreeMap,
+    env,
+    ffi::OsString,
     fmt, fs,
     io::{BufRead, BufReader, BufWriter, Read as _, Seek as _, Write},
     path::PathBuf,
     sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
-    time::Duration,
 };
 
-use object_store::{
-    ClientConfigKey, ClientOptions, PutMode, RetryConfig,
-    aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum},
-    path::Path,
-};
+use object_store::{PutMode, path::Path};
 use quorate_archive::{ArchiveError, Item, MANIFEST, Seekable, Storage, UNFINISHED};
 
 use crate::{
+    aws::Connection,
     large::{ObjectReader, PART_BYTES, upload_in_parts},
     lease::Lease,
     objects::Objects,
-    settings::{DEFAULT_REGION, Settings, is_true},
 };
 
-/// How long one request may take.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
-/// How long a failed request is repeated.
-const RETRY_FOR: Duration = Duration::from_secs(60);
 /// How long a lock outlasts its last renewal, in seconds.
 const LEASE_SECONDS: u64 = 40;
 
 /// Settings that do not describe a usable store.
 #[derive(Debug, thiserror::Error)]
-#[error(
-    "s3://{bucket}: {reason}; the settings are those of Amazon's tools: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, \
-     AWS_DEFAULT_REGION, AWS_ENDPOINT_URL, and AWS_ALLOW_HTTP=true for an endpoint without TLS"
-)]
+#[error("s3://{bucket}: {reason}")]
 pub struct BucketError {
     bucket: String,
     reason: String,
@@ -62,19 +53,25 @@ impl Bucket {
     /// # Errors
     /// [`BucketError`]. Nothing is sent.
     pub fn from_env(bucket: &str, prefix: &str) -> Result<Self, BucketError> {
-        Self::from_settings(AmazonS3Builder::from_env(), bucket, prefix)
+        let home = env::home_dir().map(|home| ("HOME".into(), home.into_os_string()));
+        let text =
+            |(name, value): (OsString, OsString)| name.into_string().ok().zip(value.into_string().ok());
+        Self::from_variables(env::vars_os().chain(home).filter_map(text).collect(), bucket, prefix)
     }
 
-    fn from_settings(settings: AmazonS3Builder, bucket: &str, prefix: &str) -> Result<Self, BucketError> {
-        let plain = settings.get_config_value(&AmazonS3ConfigKey::Client(ClientConfigKey::AllowHttp));
-        let plain = plain.is_some_and(|value| is_true(&value));
-        let endpoint = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
-        let endpoint = endpoint.iter().find_map(|key| settings.get_config_value(key)).unwrap_or_default();
-        if !plain && endpoint.starts_with("http://") {
-            let reason = format!("the endpoint {endpoint} has no TLS, and AWS_ALLOW_HTTP=true is not set");
-            return Err(BucketError { bucket: bucket.to_owned(), reason });
-        }
-        Self::build(settings, ClientOptions::new().with_allow_http(plain), bucket, prefix)
+    /// The same with these variables in place of the environment.
+    ///
+    /// # Errors
+    /// As [`Bucket::from_env`].
+    pub fn from_variables(
+        variables: BTreeMap<String, String>,
+        bucket: &str,
+        prefix: &str,
+    ) -> Result<Self, BucketError> {
+        let failed = |reason: String| BucketError { bucket: bucket.to_owned(), reason };
+        let objects = Objects::new(Connection::new(variables, bucket).map_err(failed)?, bucket, prefix)
+            .map_err(|error| failed(format!("no thread can be started: {error}")))?;
+        Ok(Self { objects, lease: Arc::default(), lease_seconds: LEASE_SECONDS, notice: Arc::new(|_| {}) })
     }
 
     /// The same in a store without TLS, for tests and stores on the same machine.
@@ -88,40 +85,18 @@ impl Bucket {
         bucket: &str,
         prefix: &str,
     ) -> Result<Self, BucketError> {
-        let builder = AmazonS3Builder::new()
-            .with_endpoint(endpoint)
-            .with_access_key_id(access_key)
-            .with_secret_access_key(secret_key)
-            .with_region(DEFAULT_REGION);
-        Self::build(
-            builder,
-            ClientOptions::new().with_allow_http(true).with_no_system_certificates(true),
+        let variables = [
+            ("AWS_ENDPOINT_URL", endpoint),
+            ("AWS_ALLOW_HTTP", "true"),
+            ("AWS_ACCESS_KEY_ID", access_key),
+            ("AWS_SECRET_ACCESS_KEY", secret_key),
+            ("AWS_REGION", "us-east-1"),
+        ];
+        Self::from_variables(
+            variables.map(|(name, value)| (name.into(), value.into())).into(),
             bucket,
             prefix,
         )
-    }
-
-    fn build(
-        builder: AmazonS3Builder,
-        options: ClientOptions,
-        bucket: &str,
-        prefix: &str,
-    ) -> Result<Self, BucketError> {
-        let failed = |reason: String| BucketError { bucket: bucket.to_owned(), reason };
-        quorate_http::tls::install_provider();
-        let retry = RetryConfig { max_retries: 10, retry_timeout: RETRY_FOR, ..RetryConfig::default() };
-        let options = options.with_timeout(REQUEST_TIMEOUT);
-        let settings = Settings::of(&builder);
-        let store = builder
-            .with_bucket_name(bucket)
-            .with_checksum_algorithm(Checksum::SHA256)
-            .with_retry(retry)
-            .with_client_options(options.clone())
-            .build()
-            .map_err(|error| failed(error.to_string()))?;
-        let objects = Objects::new(store, options, settings, bucket, prefix)
-            .map_err(|error| failed(format!("no thread can be started: {error}")))?;
-        Ok(Self { objects, lease: Arc::default(), lease_seconds: LEASE_SECONDS, notice: Arc::new(|_| {}) })
     }
 
     /// Sets the duration of the lease, which is at least 4 s. Other runs read it from the lock.
@@ -184,7 +159,7 @@ impl Storage for Bucket {
         name: &str,
         fill: &mut dyn FnMut(&mut dyn Write) -> Result<(), ArchiveError>,
     ) -> Result<(), ArchiveError> {
-        let directory = std::env::temp_dir();
+        let directory = env::temp_dir();
         let failed = || ArchiveError::io("use a temporary file (TMPDIR sets its directory)", &directory);
         let mut out = BufWriter::new(tempfile::tempfile().map_err(failed())?);
         fill(&mut out)?;
@@ -286,22 +261,5 @@ impl Drop for Lock {
         drop(self.renewals.take());
         self.bucket.abandon();
         *self.bucket.slot() = None;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_endpoint_without_tls_is_refused_with_the_setting_that_allows_it() {
-        let settings = |allow: &str| {
-            let settings = AmazonS3Builder::new().with_endpoint("http://minio.example:9000");
-            settings.with_config(AmazonS3ConfigKey::Client(ClientConfigKey::AllowHttp), allow)
-        };
-        let error = Bucket::from_settings(settings("false"), "backups", "prod").unwrap_err().to_string();
-        assert!(error.contains("http://minio.example:9000 has no TLS") && error.contains("AWS_ALLOW_HTTP"));
-        Bucket::from_settings(settings("requester"), "backups", "prod").unwrap_err();
-        Bucket::from_settings(settings("TRUE"), "backups", "prod").unwrap();
     }
 }

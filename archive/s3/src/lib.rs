@@ -7,8 +7,9 @@
 //! must show everything written before. The lock is a lease, so that a killed run does not block later ones.
 //!
 //! [`Bucket`] is the part of a bucket with one prefix, and [`Location`] tells a directory from a URL.
-//! Credentials, region and endpoint come from the environment variables that Amazon's own tools use.
+//! Credentials, region and endpoint come from the variables and files that the AWS CLI uses.
 
+mod aws;
 mod bucket;
 mod holder;
 mod large;

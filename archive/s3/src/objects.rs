@@ -4,26 +4,22 @@ use std::{
     future::Future,
     io,
     path::PathBuf,
-    sync::{Arc, OnceLock, mpsc},
+    sync::{Arc, mpsc},
     time::Duration,
 };
 
 use chrono::{DateTime, Utc};
 use object_store::{
-    ClientOptions, Error, ListResult, ObjectStore as _, ObjectStoreExt as _, PutMode, PutOptions, PutPayload,
-    UpdateVersion,
+    Error, ListResult, ObjectStore as _, ObjectStoreExt as _, PutMode, PutOptions, PutPayload, UpdateVersion,
     aws::AmazonS3,
-    client::{
-        HttpClient, HttpConnector as _, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse,
-        ReqwestConnector,
-    },
+    client::{HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse},
     path::Path,
     signer::{Method, Signer as _},
 };
 use quorate_archive::ArchiveError;
 use tokio::runtime::Runtime;
 
-use crate::settings::Settings;
+use crate::aws::Connection;
 
 /// Pauses before a request is repeated whose connection was lost, each twice as long as the one before.
 const PAUSES: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(16)];
@@ -37,11 +33,7 @@ pub(crate) struct Objects {
 struct Inner {
     url: String,
     prefix: String,
-    settings: Settings,
-    store: Arc<AmazonS3>,
-    options: ClientOptions,
-    /// For the requests that the library does not send. Readers never need it.
-    client: OnceLock<HttpClient>,
+    connection: Arc<Connection>,
     // Requests run here, so that the storage works with and without a runtime around it.
     runtime: Option<Runtime>,
 }
@@ -73,21 +65,14 @@ pub(crate) enum Removal {
 }
 
 impl Objects {
-    pub(crate) fn new(
-        store: AmazonS3,
-        options: ClientOptions,
-        settings: Settings,
-        bucket: &str,
-        prefix: &str,
-    ) -> io::Result<Self> {
+    pub(crate) fn new(connection: Connection, bucket: &str, prefix: &str) -> io::Result<Self> {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .thread_name("object-store")
             .enable_all()
             .build()?;
-        let (url, prefix, store) = (format!("s3://{bucket}/{prefix}"), prefix.to_owned(), Arc::new(store));
-        let inner =
-            Inner { url, prefix, settings, store, options, client: OnceLock::new(), runtime: Some(runtime) };
+        let (url, prefix) = (format!("s3://{bucket}/{prefix}"), prefix.to_owned());
+        let inner = Inner { url, prefix, connection: Arc::new(connection), runtime: Some(runtime) };
         Ok(Self { inner: Arc::new(inner) })
     }
 
@@ -99,8 +84,8 @@ impl Objects {
         }
     }
 
-    pub(crate) fn settings(&self) -> &Settings {
-        &self.inner.settings
+    pub(crate) fn connection(&self) -> &Arc<Connection> {
+        &self.inner.connection
     }
 
     pub(crate) fn object(&self, name: &str) -> Path {
@@ -118,19 +103,23 @@ impl Objects {
         name: &str,
         request: impl Fn(Arc<AmazonS3>, Path) -> F + Send + 'static,
     ) -> Result<Result<T, Error>, ArchiveError> {
-        let (store, object) = (Arc::clone(&self.inner.store), self.object(name));
+        let (connection, object) = (Arc::clone(&self.inner.connection), self.object(name));
         let (sender, receiver) = mpsc::sync_channel(1);
         let gone = || ArchiveError::io(action, self.path(name))(io::Error::other("the requests have ended"));
-        self.inner.runtime.as_ref().ok_or_else(gone)?.spawn(async move {
-            let [mut pause, longest] = PAUSES;
-            let mut answer = request(Arc::clone(&store), object.clone()).await;
-            while pause <= longest && answer.as_ref().is_err_and(is_lost) {
+        let answer = async move {
+            let store = &connection.locate().await?.store;
+            let ([mut pause, longest], mut attempt) = (PAUSES, 1);
+            let mut answer = request(Arc::clone(store), object.clone()).await;
+            while pause <= longest && attempt < connection.attempts && answer.as_ref().is_err_and(is_lost) {
                 tokio::time::sleep(pause).await;
-                pause *= 2;
-                answer = request(Arc::clone(&store), object.clone()).await;
+                (pause, attempt) = (pause * 2, attempt + 1);
+                answer = request(Arc::clone(store), object.clone()).await;
             }
+            answer
+        };
+        self.inner.runtime.as_ref().ok_or_else(gone)?.spawn(async move {
             // This can only fail if nobody waits any more.
-            sender.send(answer).ok();
+            sender.send(answer.await).ok();
         });
         receiver.recv().map_err(|_| gone())
     }
@@ -250,22 +239,13 @@ impl Objects {
         Ok(Presigned(request))
     }
 
-    pub(crate) fn client(&self) -> Result<HttpClient, ArchiveError> {
-        if let Some(client) = self.inner.client.get() {
-            return Ok(client.clone());
-        }
-        let client = ReqwestConnector::default().connect(&self.inner.options);
-        let client = client.map_err(|error| self.failed("connect", "", error))?;
-        Ok(self.inner.client.get_or_init(|| client).clone())
-    }
-
     /// Sends a request once.
     fn execute(
         &self,
         name: &str,
         request: Presigned,
     ) -> Result<Result<HttpResponse, HttpError>, ArchiveError> {
-        let client = self.client()?;
+        let client = self.inner.connection.client();
         let sent = self.wait("send a request", name, move |_, _| {
             let (client, request) = (client.clone(), request.0.clone());
             async move { Ok(client.execute(request).await) }

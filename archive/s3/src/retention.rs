@@ -142,7 +142,7 @@ impl Retention {
 
     /// Like [`Objects::put`], with a lock of [`BRIEF`] seconds.
     pub(crate) fn put_briefly(&self, name: &str, bytes: &[u8], mode: PutMode) -> Result<bool, ArchiveError> {
-        let Some(mut headers) = self.objects.settings().encryption.clone() else {
+        let Some(mut headers) = self.objects.connection().settings.encryption.clone() else {
             return self.objects.put(name, bytes, mode);
         };
         let condition = match mode {

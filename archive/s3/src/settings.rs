@@ -2,11 +2,7 @@
 
 use object_store::aws::AmazonS3Builder;
 
-pub(crate) const DEFAULT_REGION: &str = "us-east-1";
-
-#[derive(Clone)]
 pub(crate) struct Settings {
-    pub(crate) region: String,
     pub(crate) is_request_payer: bool,
     /// The headers of a new object. `None` with a key of the customer (SSE-C), which only the library handles.
     pub(crate) encryption: Option<Vec<(&'static str, String)>>,
@@ -25,7 +21,6 @@ impl Settings {
         ];
         let headers = headers.into_iter().filter_map(|(name, value)| Some((name, value?)));
         Self {
-            region: get("region").unwrap_or_else(|| DEFAULT_REGION.to_owned()),
             is_request_payer: get("request_payer")
                 .is_some_and(|value| is_true(&value) || value.eq_ignore_ascii_case("requester")),
             encryption: get("sse_customer_key_base64").is_none().then(|| headers.collect()),

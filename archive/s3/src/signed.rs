@@ -1,6 +1,6 @@
 //! Requests of the S3 API that `object_store` does not offer. The library still locates and signs them.
 
-use std::{io, thread, time::Duration};
+use std::{io, sync::Arc, thread, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use chrono::DateTime;
@@ -16,7 +16,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::objects::{Objects, seconds};
 
-/// How many times a request is sent while it fails for a transient reason.
+/// The most times that a request is sent while it fails for a transient reason.
 const ATTEMPTS: u32 = 8;
 
 #[derive(Clone, Default)]
@@ -43,11 +43,11 @@ impl Request {
     /// A transient failure is returned only after the last attempt.
     pub(crate) fn send(&self, objects: &Objects) -> Result<Response, ArchiveError> {
         let is_transient = |status: StatusCode| matches!(status.as_u16(), 408 | 409 | 429 | 500 | 502..=504);
-        let mut attempt = 1;
+        let (mut attempt, last) = (1, ATTEMPTS.min(objects.connection().attempts));
         loop {
             match self.send_once(objects)? {
-                Ok(response) if attempt == ATTEMPTS || !is_transient(response.status) => return Ok(response),
-                Err(error) if attempt == ATTEMPTS => {
+                Ok(response) if attempt == last || !is_transient(response.status) => return Ok(response),
+                Err(error) if attempt == last => {
                     return Err(ArchiveError::io("send a request", objects.path(self.name()))(error));
                 }
                 _ => thread::sleep(Duration::from_millis(50 << attempt)),
@@ -61,22 +61,23 @@ impl Request {
     }
 
     fn send_once(&self, objects: &Objects) -> Result<io::Result<Response>, ArchiveError> {
-        let (request, client, settings) = (self.clone(), objects.client()?, objects.settings().clone());
+        let (request, connection) = (self.clone(), Arc::clone(objects.connection()));
         let sent = objects.wait("send a request", self.name(), move |store, object| {
-            let (request, client, settings) = (request.clone(), client.clone(), settings.clone());
+            let (request, connection) = (request.clone(), Arc::clone(&connection));
             async move {
                 let object = request.name.as_ref().map(|_| object).unwrap_or_default();
                 // This is the only way to learn an object's URL. The signature in it is replaced, because a bucket may forbid it.
                 let mut url = store.signed_url(Method::GET, &object, Duration::from_secs(1)).await?;
                 let credential = store.credentials().get_credential().await?;
+                let (region, client) = (&connection.locate().await?.region, connection.client());
                 url.set_query(None);
                 if !request.query.is_empty() {
                     url.query_pairs_mut().extend_pairs(&request.query);
                 }
                 Ok(async {
                     let mut http = request.into_http(url.as_str())?;
-                    AwsAuthorizer::new(&credential, "s3", &settings.region)
-                        .with_request_payer(settings.is_request_payer)
+                    AwsAuthorizer::new(&credential, "s3", region)
+                        .with_request_payer(connection.settings.is_request_payer)
                         .try_authorize(&mut http, None)?;
                     let (head, body) = client.execute(http).await.map_err(io::Error::other)?.into_parts();
                     let body = body.bytes().await.map_err(io::Error::other)?.to_vec();

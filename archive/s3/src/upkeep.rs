@@ -87,3 +87,38 @@ impl Upkeep {
             .try_for_each(|name| versions::prune(&self.objects, name, self.protection.retention(), newest))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::{thread, time::Duration};
+
+    use quorate_s3_server::{BUCKET, Minio};
+
+    use super::*;
+    use crate::aws::Connection;
+
+    /// `--follow` keeps one lease, and calls `retain` for as long as it runs. No store has a period of less than a day.
+    #[test]
+    fn a_run_that_goes_on_renews_its_segments_again() {
+        let Some(minio) = Minio::start() else { return };
+        let objects =
+            Objects::new(Connection::new(minio.variables(), BUCKET).unwrap(), BUCKET, "prod").unwrap();
+        for name in ["lock", MANIFEST, "segment"] {
+            objects.put(name, b"", PutMode::Create).unwrap();
+        }
+        minio.retain_for(1);
+        let mut upkeep = Upkeep::new(&objects, "lock").unwrap();
+        let Protection::Retention(retention) = &mut upkeep.protection else { panic!("it has a retention") };
+        retention.period = 40;
+        let lock_after_a_round = || {
+            upkeep.retain(&["segment".to_owned()], &|notice| panic!("{notice}")).unwrap();
+            minio.curl("/prod/segment?retention=", &[]).unwrap()
+        };
+        let first = lock_after_a_round();
+        let is_extended = (0..100).any(|_| {
+            thread::sleep(Duration::from_millis(300));
+            lock_after_a_round() > first
+        });
+        assert!(is_extended, "{first}");
+    }
+}

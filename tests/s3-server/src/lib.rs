@@ -1,5 +1,6 @@
 //! An S3-compatible store that another project wrote, on a port of its own.
 
+mod minio;
 mod relay;
 
 use std::{
@@ -25,6 +26,7 @@ use s3s::{
 };
 use s3s_fs::FileSystem;
 
+pub use minio::Minio;
 pub use relay::Relay;
 
 /// Who may use it.

@@ -4,3 +4,4 @@
 mod bucket;
 mod lease;
 mod retention;
+mod settings;

@@ -6,8 +6,8 @@ use quorate_import::qldb::{self, Location};
 /// Import every revision from an Amazon QLDB journal export, recomputing its hashes
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-S3 access is configured with the standard AWS environment variables: AWS_ACCESS_KEY_ID,
-AWS_SECRET_ACCESS_KEY, AWS_DEFAULT_REGION and AWS_ENDPOINT_URL.")]
+S3 access is configured as for the AWS CLI, such as with AWS_PROFILE, or with AWS_ACCESS_KEY_ID
+and AWS_SECRET_ACCESS_KEY.")]
 pub(super) struct Args {
     /// Location of the export: a directory or s3://BUCKET/PREFIX
     #[arg(value_name = "EXPORT", value_parser = parse_location)]
