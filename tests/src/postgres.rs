@@ -42,15 +42,49 @@ impl Postgres {
             skip::skip("PostgreSQL is not installed (tools/setup --tests)", &["QUORATE_NO_SKIP"]);
             return None;
         };
+        let mut postgres = Self::without_data(binaries);
+        let mut initdb = postgres.command("initdb");
+        initdb.args(
+            "-D data --no-sync -E UTF8 --locale C -U mirror --pwfile password -A scram-sha-256".split(' '),
+        );
+        postgres.start_after(&mut initdb);
+        Some(postgres)
+    }
+
+    /// Starts a standby that streams from this server. It has a port and a CA of its own.
+    #[must_use]
+    pub fn standby(&self) -> Self {
+        let mut standby = Self::without_data(self.binaries.clone());
+        let mut copy = standby.command("pg_basebackup");
+        copy.args(["-D", "data", "--no-sync", "-R", "-c", "fast", "-d", &self.url()])
+            .env("PGPASSWORD", PASSWORD);
+        standby.start_after(&mut copy);
+        standby
+    }
+
+    /// Stops this server as a crash would, and moves its address to a standby, which is not promoted.
+    pub fn give_way_to(&mut self, mut standby: Self) {
+        standby.port = self.port;
+        *self = standby;
+        self.restart();
+    }
+
+    fn start_after(&mut self, creation: &mut Command) {
+        let output = process::output(creation, LIMIT);
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        self.restart();
+    }
+
+    fn without_data(binaries: PathBuf) -> Self {
         let [port] = free_ports();
-        let mut postgres = Self {
+        let postgres = Self {
             binaries,
             dir: TempDir::new().expect("a temporary directory"),
             port,
             server: None,
             has_tls: true,
         };
-        let rules = "hostssl all certified all cert\nhost all all all scram-sha-256\n";
+        let rules = "hostssl all certified all cert\nhostssl all plain all reject\nhost all,replication all all scram-sha-256\n";
         postgres.give(postgres.dir.path());
         let files = [("password", PASSWORD.to_owned()), ("hba.conf", rules.to_owned())];
         for (name, text) in files.into_iter().chain(certificates().expect("certificates")) {
@@ -58,14 +92,7 @@ impl Postgres {
             fs::write(&file, text).expect("a file in a temporary directory");
             postgres.give(&file);
         }
-        let mut initdb = postgres.command("initdb");
-        initdb.args(
-            "-D data --no-sync -E UTF8 --locale C -U mirror --pwfile password -A scram-sha-256".split(' '),
-        );
-        let output = process::output(&mut initdb, LIMIT);
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        postgres.restart();
-        Some(postgres)
+        postgres
     }
 
     /// Stops the server as a crash would, if it is running, and starts it again.

@@ -26,6 +26,9 @@ pub enum Error {
         /// What may help.
         advice: Option<String>,
     },
+    /// A host of PostgreSQL has no address, or did not accept a session in time.
+    #[error("PostgreSQL: {0}")]
+    Unreachable(String),
     /// The settings of the database cannot be used.
     #[error("{0}")]
     Settings(String),
@@ -107,6 +110,7 @@ impl Error {
         const TRANSIENT_CLASSES: [&str; 5] = ["08", "40", "53", "57", "25006"];
         match self {
             Self::Client(error) => matches!(error, quorate_client::Error::Unavailable { .. }),
+            Self::Unreachable(_) => true,
             Self::Postgres(error) | Self::Connect { source: error, .. } => match error.code() {
                 Some(state) => TRANSIENT_CLASSES.iter().any(|class| state.code().starts_with(class)),
                 None => {

@@ -54,6 +54,7 @@ impl From<Error> for CliError {
             Error::Sqlite(_) => {
                 Self::message(Exit::Error, error, format!("if the file is damaged, {REBUILD}"))
             }
+            Error::Unreachable(_) => Self::message(Exit::Unavailable, error, "check the URL with psql"),
             Error::Postgres(ref source) | Error::Connect { ref source, .. } => {
                 let exit = if error.is_outage() { Exit::Unavailable } else { Exit::Error };
                 let cause =

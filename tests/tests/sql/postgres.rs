@@ -1,5 +1,6 @@
 //! `quorate mirror` with a real PostgreSQL server.
 
+use std::net::TcpListener;
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
@@ -40,19 +41,23 @@ async fn append(ledger: &Ledger, round: u32) {
     ledger.commit(keys.fold(Transaction::new(), |all, key| all.put(key, "{}"))).await.unwrap();
 }
 
-/// Refuses writes as a standby does during a failover, until the mirror has tried to copy `write`.
-async fn while_read_only(postgres: &Postgres, write: impl Future<Output = ()>) {
-    let set = |value: &str| {
-        postgres.try_query(&format!("ALTER SYSTEM SET default_transaction_read_only = {value}")).unwrap();
-        postgres.try_query("SELECT pg_reload_conf()").unwrap();
-        wait_for(postgres, "SHOW default_transaction_read_only", value);
-    };
-    set("on");
+/// The address moves to a standby, which is promoted only after the mirror has tried to copy `write`.
+async fn fail_over(shell: &Shell, postgres: &mut Postgres, write: impl Future<Output = ()>) {
+    let standby = postgres.standby();
+    let both =
+        format!("{},localhost:{}/postgres", standby.url().trim_end_matches("/postgres"), port(postgres));
+    run(shell, 0, &format!("quorate mirror {both} --once --schema on_the_primary"));
+    postgres.give_way_to(standby);
     let rollbacks = "(SELECT sum(xact_rollback) FROM pg_stat_database)";
     let before = postgres.try_query(&format!("SELECT {rollbacks}")).unwrap();
     write.await;
     wait_for(postgres, &format!("SELECT {rollbacks} > {before}"), "t");
-    set("off");
+    assert_eq!(postgres.try_query("SELECT pg_promote()").as_deref(), Ok("t"));
+    postgres.try_query("DROP SCHEMA IF EXISTS on_the_primary CASCADE").unwrap();
+}
+
+fn port(postgres: &Postgres) -> String {
+    postgres.url().rsplit(':').next().unwrap().trim_end_matches("/postgres").to_owned()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -91,13 +96,14 @@ async fn a_mirror_survives_kills_and_every_modification_is_found() {
     postgres.restart();
     append(&ledger, 3).await;
     wait_for(&postgres, count, "400");
-    while_read_only(&postgres, append(&ledger, 4)).await;
+    fail_over(&shell, &mut postgres, append(&ledger, 4)).await;
     wait_for(&postgres, count, "500");
     assert_eq!(process::signal(&mut mirror.0, "TERM", Duration::from_secs(20)).code(), Some(0));
 
     finds_modifications(&shell, &postgres);
     reports_what_hides_rows(&shell, &postgres);
     connects_as_psql_does_but_verifies_other_machines(&cluster, &mut postgres);
+    agrees_with_psql(&shell, &mut postgres);
     converts_format_1_and_follows_a_trail(&shell, &postgres);
 }
 
@@ -212,8 +218,7 @@ fn converts_format_1_and_follows_a_trail(shell: &Shell, postgres: &Postgres) {
 
     let select = "SELECT ledger, key, revision FROM events WHERE CAST(json ->> 'user' AS TEXT) = ?";
     let erase = "quorate erase --from - --i-understand default --max 6";
-    // The exit code reports that the nodes still hold the values.
-    run(&operator, 1, &format!(r#"quorate sql "{select}" --param 4711 -o json | {erase}"#));
+    run(&operator, 0, &format!(r#"quorate sql "{select}" --param 4711 -o json | {erase}"#));
     let erased = "SELECT count(*) FROM operations WHERE erased_in IS NOT NULL AND num_nonnulls(value, json, normalised_json) = 0";
     wait_for(postgres, erased, "6");
     assert_eq!(warnings(), "[]");
@@ -221,8 +226,7 @@ fn converts_format_1_and_follows_a_trail(shell: &Shell, postgres: &Postgres) {
 
 fn connects_as_psql_does_but_verifies_other_machines(cluster: &Cluster, postgres: &mut Postgres) {
     postgres.try_query("CREATE ROLE certified LOGIN SUPERUSER").unwrap();
-    let url = postgres.url();
-    let port = url.rsplit(':').next().unwrap().trim_end_matches("/postgres");
+    let port = &port(postgres);
     let shell = Shell::of(cluster).with("FILES", postgres.files()).with("PGPORT", port);
     let shell = shell.with("PGUSER", "mirror").with("PGDATABASE", "postgres");
     let check = |cases: &[(&str, &str, i32, &str)]| {
@@ -284,5 +288,44 @@ fn connects_as_psql_does_but_verifies_other_machines(cluster: &Cluster, postgres
         ("PGSSLMODE=prefer", "0.0.0.0", 1, "sslmode=disable"),
         ("PGSSLMODE=disable", "0.0.0.0", 0, ""),
         ("", "localhost", 0, ""),
+    ]);
+}
+
+/// Each case must succeed or fail for `psql` too.
+fn agrees_with_psql(shell: &Shell, postgres: &mut Postgres) {
+    postgres.try_query(&format!("CREATE ROLE plain LOGIN SUPERUSER PASSWORD '{PASSWORD}'")).unwrap();
+    let (port, files) = (port(postgres), postgres.files().display().to_string());
+    let check = |cases: &[(&str, &str, i32)]| {
+        for (before, url, code) in cases {
+            let before = format!("export PGPORT={port} PGUSER=mirror PGDATABASE=postgres; {before}");
+            run(
+                shell,
+                if *code == 0 { 0 } else { 2 },
+                &format!("{before} psql -Xw 'postgresql://{url}' -c ''"),
+            );
+            run(shell, *code, &format!("{before} quorate mirror 'postgresql://{url}' --once"));
+        }
+    };
+    // The command of PostgreSQL's manual for a self-signed certificate.
+    run(
+        shell,
+        0,
+        &format!("cd {files} && openssl req -new -x509 -key server.key -subj /CN=localhost -out server.crt"),
+    );
+    postgres.has_tls = true;
+    postgres.restart();
+    let frozen = TcpListener::bind("127.0.0.1:0").unwrap();
+    let pinned = &format!("PGSSLMODE=verify-full PGSSLROOTCERT={files}/server.crt");
+    let passwords = &format!(
+        "umask 077; printf '%s\\n' '127.0.0.1:*:*:*:wrong' '*:*:*:*:{PASSWORD}' > passwords; PGPASSWORD= PGPASSFILE=passwords"
+    );
+    check(&[
+        (pinned, "localhost", 0),
+        (pinned, "127.0.0.1", 3),
+        ("", "plain@localhost", 0),
+        ("", "plain@localhost?sslmode=require", 1),
+        ("", &format!("{},localhost:{port}?connect_timeout=2", frozen.local_addr().unwrap()), 0),
+        (passwords, &format!("localhost:{port},127.0.0.1:{port}"), 0),
+        (passwords, &format!("127.0.0.1:{port},localhost:{port}"), 1),
     ]);
 }

@@ -9,5 +9,6 @@ mod server;
 mod settings;
 mod tls;
 mod url;
+mod verifier;
 
 pub use server::Server;

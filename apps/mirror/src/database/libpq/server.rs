@@ -1,13 +1,14 @@
 //! The hosts of a PostgreSQL server. Each gets an attempt of its own, with its own protection and its own password.
 
 use std::fmt;
-use std::hash::{BuildHasher as _, RandomState};
+use std::hash::{BuildHasher as _, Hash, RandomState};
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tokio_postgres::config::{LoadBalanceHosts, SslMode};
+use tokio_postgres::config::{LoadBalanceHosts, SslMode, TargetSessionAttrs};
+use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
@@ -37,7 +38,7 @@ pub struct Server {
     hosts: Vec<Host>,
 }
 
-#[derive(Clone)]
+#[derive(Clone, Hash)]
 struct Host {
     /// What the certificate must name, or the directory of a socket.
     name: String,
@@ -67,43 +68,65 @@ impl Server {
             Some(user) => user.to_owned(),
             None => whoami::username().map_err(|_| invalid("this account has no name, so give a user"))?,
         };
-        let keepalive = common.get_keepalives_idle().min(KEEPALIVE);
-        common.dbname(settings.get("dbname").unwrap_or(&user)).user(&user).keepalives_idle(keepalive);
-        if common.get_connect_timeout().is_none() {
+        common.dbname(settings.get("dbname").unwrap_or(&user)).user(&user);
+        if settings.get("keepalives_idle").is_none() {
+            common.keepalives_idle(KEEPALIVE);
+        }
+        if settings.get("connect_timeout").is_none() {
             common.connect_timeout(CONNECT_TIMEOUT);
         }
         if common.get_application_name().is_none() {
             common.application_name("quorate mirror");
         }
-        Ok(Self { hosts: hosts(&settings, &tls)?, settings, tls, common })
+        let hosts = hosts(&settings, &tls)?;
+        // Otherwise a mirror would keep choosing the old primary once that has come back as a standby.
+        if hosts.len() > 1 && settings.get("target_session_attrs").is_none() {
+            common.target_session_attrs(TargetSessionAttrs::ReadWrite);
+        }
+        Ok(Self { settings, tls, common, hosts })
     }
 
-    /// Connects to the first host that accepts.
+    /// Connects to the first host that is available. As in libpq, a host that refuses the login ends the search.
     pub(crate) async fn connect(&self) -> Result<Client, Error> {
-        let mut attempts = Vec::new();
-        for host in &self.hosts {
-            attempts.extend(host.addresses.iter().map(|address| (host, Some(*address))));
-            attempts.extend(host.addresses.is_empty().then_some((host, None)));
-        }
-        if self.common.get_load_balance_hosts() == LoadBalanceHosts::Random {
-            let random = RandomState::new();
-            attempts.sort_by_cached_key(|(host, _)| random.hash_one((&host.name, host.port)));
-        }
         let mut failures = Vec::new();
-        for (host, address) in attempts {
-            match self.attempt(host, address).await {
-                Ok(client) => return Ok(client),
-                Err(error) => failures.push(error),
+        for host in self.in_order(self.hosts.iter().collect()) {
+            let addresses = host.resolve().await.unwrap_or_else(|error| {
+                failures.push(error);
+                Vec::new()
+            });
+            for address in self.in_order(addresses) {
+                match self.negotiate(host, address).await {
+                    Err(error) if is_unavailable(&error) => failures.push(error),
+                    result => return result,
+                }
             }
         }
-        // A host that has refused says more than one that is down.
-        let failure = failures.into_iter().min_by_key(is_unreachable);
-        Err(failure.unwrap_or_else(|| invalid("there is no host")))
+        Err(failures.into_iter().next().unwrap_or_else(|| invalid("there is no host")))
     }
 
-    async fn attempt(&self, host: &Host, address: Option<IpAddr>) -> Result<Client, Error> {
+    fn in_order<T: Hash>(&self, mut items: Vec<T>) -> Vec<T> {
+        if self.common.get_load_balance_hosts() == LoadBalanceHosts::Random {
+            let random = RandomState::new();
+            items.sort_by_cached_key(|item| random.hash_one(item));
+        }
+        items
+    }
+
+    /// With `prefer`, libpq tries again without TLS if the handshake fails, or if `pg_hba.conf` admits the user only without it.
+    async fn negotiate(&self, host: &Host, address: Option<IpAddr>) -> Result<Client, Error> {
+        let may_decline = host.mode == Mode::Prefer && self.settings.get("sslnegotiation") != Some("direct");
+        match self.attempt(host, address, host.mode).await {
+            Err(first) if may_decline && refuses_tls(&first) => {
+                let second = self.attempt(host, address, Mode::Disable).await;
+                second.map_err(|it| if has_code(&it, &SqlState::INVALID_PASSWORD) { it } else { first })
+            }
+            result => result,
+        }
+    }
+
+    async fn attempt(&self, host: &Host, address: Option<IpAddr>, mode: Mode) -> Result<Client, Error> {
         let mut config = self.common.clone();
-        config.host(&host.name).port(host.port).ssl_mode(match host.mode {
+        config.host(&host.name).port(host.port).ssl_mode(match mode {
             Mode::Disable => SslMode::Disable,
             Mode::Prefer => SslMode::Prefer,
             Mode::Require | Mode::VerifyCa | Mode::VerifyFull => SslMode::Require,
@@ -115,17 +138,25 @@ impl Server {
         if let Ok(Some(password)) = &password {
             config.password(password);
         }
-        let tls = MakeRustlsConnect::new(self.tls.config(&self.settings, host.mode)?);
-        match config.connect(tls).await {
+        let tls = MakeRustlsConnect::new(self.tls.config(&self.settings, mode)?);
+        // The driver applies the limit only to TCP, but the kernel of a frozen server still accepts connections.
+        let limit = config.get_connect_timeout().copied().unwrap_or(Duration::MAX);
+        let Ok(connected) = tokio::time::timeout(limit, config.connect(tls)).await else {
+            let (name, port, seconds) = (&host.name, host.port, limit.as_secs());
+            return Err(Error::Unreachable(format!("{name}:{port} did not respond within {seconds} s")));
+        };
+        match connected {
             Ok((client, connection)) => {
                 // If the connection fails, so does the client's next call.
                 tokio::spawn(connection);
                 Ok(client)
             }
             Err(source) => {
-                // The driver tells its kinds of errors apart only in words.
-                let is_about_tls = host.mode >= Mode::Require && source.to_string().contains("TLS");
-                let advice = if is_about_tls { Some(TLS_ADVICE.to_owned()) } else { password.err() };
+                let advice = if mode >= Mode::Require && is_about_tls(&source) {
+                    Some(TLS_ADVICE.to_owned())
+                } else {
+                    password.err()
+                };
                 Err(Error::Connect { source, advice })
             }
         }
@@ -149,6 +180,21 @@ impl Server {
                 found.map_err(|error| format!("the password file {} was not used: {error}", path.display()))
             }
         }
+    }
+}
+
+impl Host {
+    /// `None` stands for a socket.
+    async fn resolve(&self) -> Result<Vec<Option<IpAddr>>, Error> {
+        if !self.addresses.is_empty() {
+            return Ok(self.addresses.iter().copied().map(Some).collect());
+        }
+        if self.name.starts_with('/') {
+            return Ok(vec![None]);
+        }
+        let found = tokio::net::lookup_host((self.name.as_str(), self.port)).await;
+        let found = found.map_err(|error| Error::Unreachable(format!("{}: {error}", self.name)))?;
+        Ok(found.map(|address| Some(address.ip())).collect())
     }
 }
 
@@ -193,11 +239,28 @@ fn hosts(settings: &Settings, tls: &Tls) -> Result<Vec<Host>, Error> {
     (0..count).map(host).collect()
 }
 
-/// Failures of TLS are I/O errors too, of the kind `InvalidData`.
-fn is_unreachable(error: &Error) -> bool {
-    let Error::Connect { source, .. } = error else { return false };
+/// Whether the host is down, is starting or stopping, or is not the kind of server that `target_session_attrs` asks for.
+fn is_unavailable(error: &Error) -> bool {
+    let Error::Connect { source, .. } = error else { return matches!(error, Error::Unreachable(_)) };
     let cause = std::error::Error::source(source).and_then(|cause| cause.downcast_ref::<io::Error>());
+    // Failures of TLS are I/O errors too, of the kind `InvalidData`.
     cause.is_some_and(|cause| cause.kind() != ErrorKind::InvalidData)
+        || source.is_closed()
+        || has_code(error, &SqlState::CANNOT_CONNECT_NOW)
+}
+
+fn refuses_tls(error: &Error) -> bool {
+    has_code(error, &SqlState::INVALID_AUTHORIZATION_SPECIFICATION)
+        || matches!(error, Error::Connect { source, .. } if is_about_tls(source))
+}
+
+fn has_code(error: &Error, code: &SqlState) -> bool {
+    matches!(error, Error::Connect { source, .. } if source.code() == Some(code))
+}
+
+/// The driver tells its kinds of errors apart only in words.
+fn is_about_tls(error: &tokio_postgres::Error) -> bool {
+    error.to_string().contains("TLS")
 }
 
 #[cfg(test)]

@@ -23,7 +23,7 @@ enum Use {
 }
 
 /// The name of each parameter, its variable if it has one, and its use.
-const PARAMETERS: [(&str, &str, Use); 40] = [
+const PARAMETERS: [(&str, &str, Use); 44] = [
     ("service", "PGSERVICE", Use::Own),
     ("host", "PGHOST", Use::Own),
     ("hostaddr", "PGHOSTADDR", Use::Own),
@@ -60,6 +60,10 @@ const PARAMETERS: [(&str, &str, Use); 40] = [
     ("requirepeer", "PGREQUIREPEER", Use::Only(&[])),
     ("sslcrldir", "PGSSLCRLDIR", Use::Only(&[])),
     ("sslpassword", "", Use::Only(&[])),
+    ("min_protocol_version", "PGMINPROTOCOLVERSION", Use::Only(&["3.0"])),
+    ("max_protocol_version", "", Use::Ignored),
+    ("fallback_application_name", "", Use::Ignored),
+    ("gsslib", "", Use::Ignored),
     ("client_encoding", "", Use::Ignored),
     ("sslcompression", "", Use::Ignored),
     ("krbsrvname", "", Use::Ignored),

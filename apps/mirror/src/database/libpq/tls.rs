@@ -7,22 +7,19 @@ use std::sync::Arc;
 
 use quorate_http::tls;
 use rustls::client::WebPkiServerVerifier;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateRevocationListDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
-use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, SignatureScheme, SupportedProtocolVersion,
-};
-use x509_parser::x509::SubjectPublicKeyInfo;
+use rustls::{ClientConfig, SupportedProtocolVersion};
 
 use super::settings::{Settings, invalid, unusable};
+use super::verifier::Verifier;
 use crate::error::Error;
 
 /// The values of `sslmode`, from the weakest to the strongest. `allow` counts as `prefer`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Mode {
     Disable,
     Prefer,
@@ -109,7 +106,13 @@ impl Tls {
 
     pub(super) fn config(&self, settings: &Settings, mode: Mode) -> Result<ClientConfig, Error> {
         let provider = Arc::clone(tls::config().crypto_provider());
+        let own_roots = match self.roots.as_ref().filter(|_| mode >= Mode::VerifyCa) {
+            Some(path) => tls::certificates(&read(path)?).map_err(unusable(path))?,
+            None => Vec::new(),
+        };
         let verifier = Verifier {
+            own_roots,
+            has_revocations: self.revocations.is_some(),
             algorithms: provider.signature_verification_algorithms,
             chain: (mode >= Mode::VerifyCa).then(|| self.chain_verifier(&provider)).transpose()?,
             checks_name: mode == Mode::VerifyFull,
@@ -181,74 +184,4 @@ fn versions(settings: &Settings) -> Result<Vec<&'static SupportedProtocolVersion
     let allowed = minor("ssl_min_protocol_version", 2)?..=minor("ssl_max_protocol_version", 3)?;
     let supported = [(2, &TLS12), (3, &TLS13)].into_iter();
     Ok(supported.filter(|(minor, _)| allowed.contains(minor)).map(|(_, version)| version).collect())
-}
-
-/// Checks as much of the server's certificate as the mode demands.
-#[derive(Debug)]
-struct Verifier {
-    algorithms: WebPkiSupportedAlgorithms,
-    chain: Option<Arc<WebPkiServerVerifier>>,
-    checks_name: bool,
-}
-
-impl ServerCertVerifier for Verifier {
-    fn verify_server_cert(
-        &self,
-        certificate: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        ocsp: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        let Some(chain) = &self.chain else { return Ok(ServerCertVerified::assertion()) };
-        match chain.verify_server_cert(certificate, intermediates, name, ocsp, now) {
-            // The name is checked last. A test shows that a wrong name does not hide a foreign or revoked certificate.
-            Err(rustls::Error::InvalidCertificate(
-                CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-            )) if !self.checks_name => Ok(ServerCertVerified::assertion()),
-            result => result,
-        }
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        if let Some(chain) = &self.chain {
-            return chain.verify_tls12_signature(message, certificate, signed);
-        }
-        let key = public_key(certificate)?.subject_public_key;
-        let of_scheme = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
-        let mut algorithms = of_scheme.flat_map(|(_, algorithms)| *algorithms);
-        let is_valid =
-            algorithms.any(|it| it.verify_signature(&key.data, message, signed.signature()).is_ok());
-        is_valid.then(HandshakeSignatureValid::assertion).ok_or_else(|| CertificateError::BadSignature.into())
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature_with_raw_key(
-            message,
-            &public_key(certificate)?.raw.into(),
-            signed,
-            &self.algorithms,
-        )
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
-    }
-}
-
-/// rustls reads only certificates of version 3, but the commands in PostgreSQL's manual make version 1 with OpenSSL before 3.2.
-fn public_key(certificate: &[u8]) -> Result<SubjectPublicKeyInfo<'_>, CertificateError> {
-    let (_, parsed) =
-        x509_parser::parse_x509_certificate(certificate).map_err(|_| CertificateError::BadEncoding)?;
-    Ok(parsed.tbs_certificate.subject_pki)
 }
