@@ -94,6 +94,7 @@ mod calls;
 mod client;
 mod convictions;
 mod credentials;
+mod demands;
 mod error;
 mod evidence_dir;
 mod expiry;
@@ -104,6 +105,7 @@ mod options;
 mod policy_files;
 mod random;
 mod read_set;
+mod rotation_checks;
 mod routing;
 mod session;
 mod shared_gets;
@@ -119,7 +121,7 @@ pub use archive::{
     ArchiveIndexWriter, ArchiveSource, ArchivedLog, IndexFile, TemporaryFile, check_archive_index,
 };
 pub use builder::ClientBuilder;
-pub use calls::FreezeChange;
+pub use calls::KeyProof;
 pub use calls::Login;
 pub use calls::{Access, AccessChange, BackupReport, Credential, Grant, Principal, UnnamedCaller};
 pub use calls::{Admin, Frozen, InvitationInfo, Invited, MemberInfo, Members, MovedNode, PeerAddress};
@@ -133,6 +135,7 @@ pub use calls::{
 };
 pub use calls::{Continuity, Loss, Seen};
 pub use calls::{Failover, Relay, RelayTarget};
+pub use calls::{FreezeChange, Rotation};
 pub use client::Client;
 pub use error::{ConfigError, Distrust, Error, FailedPrecondition, Outcome, Rejection, TrustError};
 pub use evidence_dir::EvidenceDir;

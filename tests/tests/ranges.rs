@@ -79,7 +79,7 @@ async fn a_ledger_is_read_by_time_and_its_ranges_verify_offline() {
         done(run(&shell, "export --until 2999-01-01 --out all.csv")).stderr.contains("the range is open")
     );
     done(run(&shell, "export --since 2999-01-01 --out future.jsonl"));
-    assert_eq!(run_page(&shell, "docs/ranges.md"), 3);
+    assert_eq!(run_page(&shell, "docs/ranges.md"), 5);
 
     cluster.kill_all();
     files_verify_until_they_are_changed(&shell, &range, &writes);
@@ -100,7 +100,8 @@ async fn the_range_of_a_trail_includes_its_archives() {
         Transaction::new()
             .not_after(Micros::new(quorate_tests::clock::micros_from_now(Duration::from_secs(4))))
     };
-    ledger.commit(briefly().put("kept", "january").put("secret", "hidden")).await.unwrap();
+    let events = briefly().put("events/app/1", "first event").put("events/app2/1", "other tenant");
+    ledger.commit(events.put("kept", "january").put("events/app/secret", "hidden")).await.unwrap();
     operator("policy export --ledger audit --out ledger.policy");
     operator("export --ledger audit --out first.csv");
     ledger.commit(briefly().put("later", "january")).await.unwrap();
@@ -110,9 +111,11 @@ async fn the_range_of_a_trail_includes_its_archives() {
     operator("export --ledger audit --out undropped.csv");
     operator(&format!("ledger archive audit --to {}", path("january").display()));
     operator(&format!("ledger drop audit --archive {} --i-understand audit", path("january").display()));
-    operator("erase secret --revision 1 --i-understand secret --ledger audit");
+    operator("erase events/app/secret --revision 1 --i-understand events/app/secret --ledger audit");
     operator("export --ledger audit --out all.csv");
     operator("export --ledger audit --single-ledger --out single.csv");
+    operator("append --ledger audit --stream app second-event");
+    operator("export --ledger audit --stream app --stream unused --out app.csv");
     assert!(read("all.csv").contains("january") && !read("all.csv").contains("hidden"));
     cluster.kill_all();
 
@@ -124,7 +127,7 @@ async fn the_range_of_a_trail_includes_its_archives() {
     );
     fails(&verify("all.csv --ledger other"), 10, "a range of the trail audit");
     fails(&verify("all.csv --until 2999-01-01"), 10, "in ledger audit.trail.000002");
-    fails(&run(&shell, "verify --policy ledger.policy --range all.csv"), 10, "--ledger audit --trail");
+    a_policy_from_before_the_rotation_verifies_the_trail(&shell);
     for file in ["first.csv", "single.csv"] {
         fails(&verify(file), 10, "the later ledgers of the trail audit are missing");
         done(verify(&format!("{file} --single-ledger")));
@@ -146,6 +149,17 @@ async fn the_range_of_a_trail_includes_its_archives() {
     )
     .unwrap();
     fails(&verify("short.csv"), 10, "ledger audit: its checkpoint is not the final one in its drop record");
+}
+
+fn a_policy_from_before_the_rotation_verifies_the_trail(shell: &Shell) {
+    let verify = |arguments: &str| run(shell, &format!("verify --policy ledger.policy --range {arguments}"));
+    done(verify("all.csv"));
+    fails(&verify("single.csv"), 10, "the later ledgers of the trail audit are missing");
+    let limited = done(verify("app.csv --stream unused --stream app -o json")).document();
+    assert_eq!([&limited["rows"], &limited["erased"], &limited["streams"][0]], ["3", "1", "app"]);
+    assert!(!fs::read_to_string(shell.dir().join("app.csv")).unwrap().contains("other tenant"));
+    fails(&verify("app.csv"), 10, "a range of the 2 streams app, unused, and not of all keys");
+    fails(&verify("all.csv --stream app"), 10, "a range of all keys, and not of the stream app");
 }
 
 fn commands_take_a_time(shell: &Shell, writes: &[Write; 3]) {

@@ -60,12 +60,13 @@ impl Erasures {
 
     async fn erased_at(&self, index: LogIndex, put: &Operation) -> Result<Option<LogIndex>, ExportError> {
         let options = ReadOptions::new().at(index);
-        if let KeyState::Erased { at } = self.ledger.get(&put.key, options).await?.state {
-            return Ok(Some(at));
+        let read = self.ledger.get(&put.key, options).await?;
+        if let KeyState::Erased { at } = read.state {
+            return Ok(read.written.filter(|write| !write.erased_in_trail).map(|_| at));
         }
         // A value that had already expired when it was written reads as expired, and only its history shows the erasure.
         let write = self.ledger.history(&put.key).options(options).page_size(1).stream().try_next().await?;
-        Ok(write.and_then(|write| write.erased_at))
+        Ok(write.filter(|write| !write.erased_in_trail).and_then(|write| write.erased_at))
     }
 
     async fn load(&mut self, index: LogIndex) -> Result<(), ExportError> {
@@ -136,8 +137,12 @@ impl StandIns {
     }
 }
 
-fn hash_of(record: &OperationRecord) -> Hash {
+pub(crate) fn hash_of(record: &OperationRecord) -> Hash {
+    leaf_hash(&operation_of(record).encode())
+}
+
+pub(crate) fn operation_of(record: &OperationRecord) -> Operation {
     let OperationRecord { kind, revision, prev_index, expires_at, value_len, value_digest, .. } = *record;
     let key = record.key.to_vec();
-    leaf_hash(&Operation { kind, revision, prev_index, expires_at, value_len, value_digest, key }.encode())
+    Operation { kind, revision, prev_index, expires_at, value_len, value_digest, key }
 }

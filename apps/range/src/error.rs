@@ -5,6 +5,8 @@ use std::io;
 use quorate_core::policy::PolicyError;
 use quorate_core::position::LogIndex;
 
+use crate::streams::Streams;
+
 /// A range cannot be exported.
 #[derive(Debug, thiserror::Error)]
 pub enum ExportError {
@@ -50,11 +52,42 @@ pub enum VerifyError {
     /// The policy does not certify a checkpoint in the proof file.
     #[error(transparent)]
     Policy(#[from] PolicyError),
-    /// The range is of a trail, and the policy is only that of a ledger.
+    /// The proof has receipts of `_system`, which the policy of one ledger cannot verify if the proof has format 2, or if the policy
+    /// requires no node's cosignature.
     #[error(
         "this is a range of the trail {0}, but the policy does not list the log of _system, which proves its ledgers"
     )]
     NoSystem(String),
+    /// The range is of the first ledger of a trail that was rotated, and the verifier did not ask for that.
+    #[error("this is a range of the ledger {0} alone, so the later ledgers of the trail {0} are missing")]
+    FirstLedgerAlone(String),
+    /// The range is complete for one ledger, but that ledger may have been rotated before its end.
+    #[error(
+        "the proof shows that the ledger {ledger} was idle after {since}, but not that it was still the current ledger of its trail, so \
+         later ledgers may be missing"
+    )]
+    RotationUnknown {
+        /// The name of the ledger.
+        ledger: String,
+        /// The time of its last commit.
+        since: String,
+    },
+    /// The range is of another ledger or trail than the verifier asked for, or than the policy lists.
+    #[error("this is a range of the {found}, and not of {wanted}")]
+    OtherLedger {
+        /// `ledger NAME` or `trail NAME`.
+        found: String,
+        /// What would have been accepted.
+        wanted: String,
+    },
+    /// The range has other streams than the verifier asked for.
+    #[error("this is a range of {found}, and not of {wanted}")]
+    OtherStreams {
+        /// What the proof states.
+        found: Streams,
+        /// What the verifier asked for.
+        wanted: Streams,
+    },
     /// The proof file is malformed, or does not prove the range that it states.
     #[error("line {line}: {problem}")]
     Proof {

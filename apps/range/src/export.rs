@@ -1,6 +1,6 @@
-//! Reads a range from a cluster.
+//! Reads one ledger's part of a range from a cluster.
 
-use std::io::Write;
+use std::io::{self, Write};
 use std::ops::Range;
 
 use futures::TryStreamExt as _;
@@ -11,50 +11,73 @@ use quorate_core::position::{LogIndex, Micros};
 
 use crate::erasures::{Erasures, StandIns};
 use crate::error::ExportError;
+use crate::header::Header;
+use crate::proof_file::Record;
 use crate::row::Transaction;
 use crate::rows_file::Format;
+use crate::streams::{Streams, prove_keys};
 use crate::summary::Summary;
 use crate::writer::{Bounds, Held, Writer};
 
-/// Writes every operation whose commit time is in `times` to `rows`, and its proof to `proof`. Both should be buffered.
-///
-/// If the end of `times` cannot be shown to have passed, the range is [open](crate::End::Open). `progress` receives the
-/// number of leaves that are written, and their total.
-///
-/// This reads one ledger, and knows nothing of the erasures that a trail records for it. [`export_trail`](crate::export_trail) does.
-///
-/// # Errors
-/// [`ExportError`]. What was written until then does not verify.
-pub async fn export(
-    ledger: &Ledger,
-    times: Range<Micros>,
-    format: Format,
-    (rows, proof): (impl Write, impl Write),
-    progress: impl FnMut(u64, u64),
-) -> Result<Summary, ExportError> {
-    let bounds = bounds(ledger, &times).await?;
-    leaves(ledger, bounds, None, |bounds| Writer::begin(format, (rows, proof), times, bounds), progress).await
+/// A range, and the files that it is written to.
+pub(crate) struct Output<'a, R, P, F> {
+    pub(crate) times: Range<Micros>,
+    pub(crate) streams: &'a Streams,
+    pub(crate) format: Format,
+    pub(crate) rows: R,
+    pub(crate) proof: P,
+    pub(crate) progress: F,
 }
 
-/// Writes the leaves within the bounds, and the rows of those in the range.
-pub(crate) async fn leaves<R: Write, P: Write>(
-    ledger: &Ledger,
-    bounds: Bounds,
-    stand_ins: Option<&mut StandIns>,
-    begin: impl FnOnce(Bounds) -> Result<Writer<R, P>, ExportError>,
-    mut progress: impl FnMut(u64, u64),
-) -> Result<Summary, ExportError> {
-    let (first, end) = (bounds.first.0, LogIndex::new(bounds.last.0.get() + 1));
-    let mut values = Values { own: Erasures::new(ledger, bounds.checkpoint.checkpoint().size), stand_ins };
-    let mut writer = begin(bounds)?;
-    let mut entries = ledger.entries(first, Some(end));
-    while let Some(entry) = entries.try_next().await? {
-        progress(entry.index - first.get(), end.get() - first.get());
-        if let Some(time) = writer.leaf(LogIndex::new(entry.index), &entry.leaf)? {
-            transaction(&mut writer, &mut values, entry, time).await?;
+impl<R: Write, P: Write, F: FnMut(u64, u64)> Output<'_, R, P, F> {
+    pub(crate) fn begin(&mut self, header: Header) -> io::Result<()> {
+        self.format.begin(&mut self.rows, header.has_ledgers())?;
+        header.write(&mut self.proof)
+    }
+
+    pub(crate) fn record(&mut self, record: &Record) -> Result<(), ExportError> {
+        Ok(writeln!(self.proof, "{record}")?)
+    }
+
+    /// Writes the leaves within the bounds, and the rows of those in the range. `name` is their column `ledger`, or empty.
+    pub(crate) async fn section(
+        &mut self,
+        ledger: &Ledger,
+        name: &str,
+        bounds: Bounds,
+        stand_ins: Option<&mut StandIns>,
+    ) -> Result<Summary, ExportError> {
+        let Self { times, streams, format, rows, proof, progress } = self;
+        let (first, last, window) = (bounds.first.0.get(), bounds.last.0.get(), bounds.window(times)?);
+        let mut values =
+            Values { own: Erasures::new(ledger, bounds.checkpoint.checkpoint().size), stand_ins };
+        let mut writer =
+            Writer::section(*format, (rows, &mut *proof), name, (times.clone(), streams), bounds)?;
+        let mut entries = ledger.entries(LogIndex::new(first), Some(LogIndex::new(last + 1)));
+        while let Some(entry) = entries.try_next().await? {
+            progress(entry.index - first, last + 1 - first);
+            if !streams.is_all() && ![first, last].contains(&entry.index) && !has_rows(streams, &entry)? {
+                writer.hide(&entry.leaf)?;
+            } else if let Some(time) = writer.leaf(LogIndex::new(entry.index), &entry.leaf)? {
+                transaction(&mut writer, &mut values, streams, entry, time).await?;
+            }
+        }
+        let summary = writer.finish()?;
+        if !window.is_empty() {
+            Box::pin(prove_keys(ledger, streams, &window, proof)).await?;
+        }
+        Ok(summary)
+    }
+}
+
+fn has_rows(streams: &Streams, entry: &LogEntry) -> Result<bool, ExportError> {
+    for operation in &entry.operations {
+        let operation = Operation::decode(operation);
+        if streams.selects(&operation.map_err(|_| ExportError::Unknown(LogIndex::new(entry.index)))?) {
+            return Ok(true);
         }
     }
-    Ok(writer.finish()?)
+    Ok(false)
 }
 
 /// Finds the last leaf before the range and the first one after it, or else the ends of the log.
@@ -83,6 +106,7 @@ pub(crate) async fn bounds(ledger: &Ledger, times: &Range<Micros>) -> Result<Bou
 async fn transaction(
     writer: &mut Writer<impl Write, impl Write>,
     values: &mut Values<'_>,
+    streams: &Streams,
     entry: LogEntry,
     time: Micros,
 ) -> Result<(), ExportError> {
@@ -91,12 +115,16 @@ async fn transaction(
         Salt::try_from(&*entry.meta_salt).map_err(|_| ExportError::Withheld { index, what: "the author" })?;
     let transaction = writer.transaction(index, time, Meta { salt, bytes: entry.meta.into() })?;
     let mut contents = entry.contents.into_iter();
-    for (position, operation) in (0..).zip(&entry.operations) {
-        let operation = Operation::decode(operation).map_err(|_| ExportError::Unknown(index))?;
+    for (position, encoded) in (0..).zip(&entry.operations) {
+        let operation = Operation::decode(encoded).map_err(|_| ExportError::Unknown(index))?;
         let contents = contents.next().and_then(|sent| {
             let salt = Salt::try_from(&*sent.salt).ok()?;
             Some(Contents { salt, attributes: sent.attributes.into(), value: sent.value.into() })
         });
+        if !streams.selects(&operation) {
+            writer.hide(encoded)?;
+            continue;
+        }
         let held = match operation.kind {
             OpKind::Put => values.held(&transaction, position, &operation, contents).await?,
             _ => Held::Nothing,

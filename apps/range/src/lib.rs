@@ -7,17 +7,21 @@
 //! range in order, and every value that is missing was erased. Both functions stream: their memory depends on the largest
 //! transaction or row, and not on the length of the range.
 //!
-//! [`export_trail`] writes the same two files for all the ledgers of a trail, and [`verify()`] reads those too.
+//! The name of a ledger means its whole trail, for both functions. [`export_streams`] limits a range to some streams, and such a range
+//! verifies only for a caller of [`verify_scope`] that names the same streams.
 #![deny(missing_docs)]
 
 mod erasures;
 mod error;
 mod export;
+mod header;
 mod proof_file;
 mod row;
 mod rows_file;
+mod scope;
 mod section;
 pub mod spreadsheet;
+mod streams;
 mod summary;
 #[cfg(test)]
 mod tests;
@@ -27,9 +31,10 @@ mod verify;
 mod writer;
 
 pub use error::{ExportError, VerifyError};
-pub use export::export;
 pub use row::encode;
 pub use rows_file::Format;
+pub use scope::Scope;
+pub use streams::{StreamCount, Streams};
 pub use summary::{End, Summary, TrailSummary};
-pub use trail::export_trail;
-pub use verify::{checkpoints, verify, verify_with};
+pub use trail::{export, export_streams, export_trail};
+pub use verify::{checkpoints, unknown_signers, verify, verify_scope, verify_with};

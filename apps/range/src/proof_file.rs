@@ -5,9 +5,11 @@ use std::io::{BufRead, Read};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_core::answer::LeafProof;
 use quorate_core::display::line;
 use quorate_core::entry::{OpKind, Operation, Salt};
 use quorate_core::hash::Hash;
+use quorate_core::key::VerifierKey;
 use quorate_core::name::LedgerName;
 use quorate_core::position::{LogIndex, Micros, Revision};
 use quorate_core::receipt::Receipt;
@@ -15,13 +17,30 @@ use quorate_core::receipt::Receipt;
 use crate::error::VerifyError;
 use crate::text::{Lines, TextError, decode};
 
-const FORMAT: &str = "quorate-range/1";
-/// Earlier releases cannot read this format, so it is written only for trails that were rotated.
-const TRAIL_FORMAT: &str = "quorate-range/2";
 /// The longest line: a note of 1 MiB in base64, with a leaf and its path.
 const MAX_LINE: usize = 2 << 20;
 /// Stands for an empty or absent field.
 const NONE: &str = "-";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Version {
+    /// One ledger's log.
+    One,
+    /// A rotated trail. It is no longer written, because the policy of the trail's first ledger cannot verify it.
+    Two,
+    /// Adds streams, the log key of `_system`, and the proof that a ledger was not rotated.
+    Three,
+}
+
+impl Version {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::One => "quorate-range/1",
+            Self::Two => "quorate-range/2",
+            Self::Three => "quorate-range/3",
+        }
+    }
+}
 
 /// A transaction that erased values.
 #[derive(Debug, Clone)]
@@ -48,18 +67,22 @@ pub(crate) fn erase_of(index: LogIndex, key: &[u8], revision: Revision) -> Opera
 
 #[derive(Debug, Clone)]
 pub(crate) enum Record {
-    Format,
-    TrailFormat,
     Range {
         since: Micros,
         until: Option<Micros>,
     },
+    /// A stream that the range is limited to.
+    Stream(String),
+    /// The log key of `_system`, if the proof has receipts.
+    System(Option<Box<VerifierKey>>),
     Checkpoint(String),
     First {
         index: LogIndex,
         path: Vec<Hash>,
     },
     Leaf(Vec<u8>),
+    /// The hash of a leaf or an operation that has no row.
+    Hidden(Hash),
     Meta {
         salt: Salt,
         meta: Vec<u8>,
@@ -88,6 +111,24 @@ pub(crate) enum Record {
         path: Vec<Hash>,
     },
     Last {
+        path: Vec<Hash>,
+    },
+    /// A checkpoint with its last leaf.
+    State {
+        note: String,
+        commit: LeafProof,
+    },
+    /// The next keys of a stream in the latest [`Record::State`]. `end` is empty if they are its last.
+    Keys {
+        end: Vec<u8>,
+        proof: Vec<u8>,
+    },
+    /// A key's first write after the range, in the log of the latest [`Record::State`].
+    Later {
+        index: LogIndex,
+        transaction: LeafProof,
+        operation: Vec<u8>,
+        position: u64,
         path: Vec<Hash>,
     },
     /// The first ledger of the trail that the range is of.
@@ -140,8 +181,6 @@ impl fmt::Display for Record {
         let hashes =
             |path: &[Hash]| bytes(&path.iter().flat_map(|hash| *hash.as_bytes()).collect::<Vec<_>>());
         match self {
-            Self::Format => f.write_str(FORMAT),
-            Self::TrailFormat => f.write_str(TRAIL_FORMAT),
             Self::Range { since, until: Some(until) } => write!(f, "range {} {}", since.get(), until.get()),
             Self::Range { since, until: None } => write!(f, "range {} {NONE}", since.get()),
             Self::Checkpoint(note) => write!(f, "checkpoint {}", bytes(note.as_bytes())),
@@ -162,6 +201,18 @@ impl fmt::Display for Record {
             Self::StandIn { operation, written: (index, revision), position, path } => {
                 write!(f, "stand-in {} {index} {revision} {position} {}", bytes(operation), hashes(path))
             }
+            Self::Stream(name) => write!(f, "stream {}", bytes(name.as_bytes())),
+            Self::System(Some(key)) => write!(f, "system {key}"),
+            Self::System(None) => write!(f, "system {NONE}"),
+            Self::Hidden(hash) => write!(f, "hidden {}", bytes(hash.as_bytes())),
+            Self::State { note, commit } => {
+                write!(f, "state {} {} {}", bytes(note.as_bytes()), bytes(&commit.leaf), hashes(&commit.path))
+            }
+            Self::Keys { end, proof } => write!(f, "keys {} {}", bytes(end), bytes(proof)),
+            Self::Later { index, transaction, operation, position, path } => {
+                write!(f, "later {index} {} {} ", bytes(&transaction.leaf), hashes(&transaction.path))?;
+                write!(f, "{} {position} {}", bytes(operation), hashes(path))
+            }
             Self::Trail(name) => write!(f, "trail {name}"),
             Self::Single(name) => write!(f, "single {name}"),
             Self::Ledger(name) => write!(f, "ledger {name}"),
@@ -175,17 +226,7 @@ impl fmt::Display for Record {
 
 impl Record {
     pub(crate) fn parse(line: &str) -> Option<Self> {
-        let bytes = |field: &str| if field == NONE { Some(Vec::new()) } else { STANDARD.decode(field).ok() };
-        let text = |field| String::from_utf8(bytes(field)?).ok();
-        let salted = |field| Salt::try_from(bytes(field)?).ok();
-        let number = |field: &str| field.parse::<u64>().ok().filter(|number| number.to_string() == field);
-        let hashes = |field| match bytes(field)?.as_chunks::<{ Hash::LEN }>() {
-            (hashes, []) => Some(hashes.iter().copied().map(Hash::new).collect::<Vec<_>>()),
-            _ => None,
-        };
         Some(match line.splitn(7, ' ').collect::<Vec<_>>()[..] {
-            [FORMAT] => Self::Format,
-            [TRAIL_FORMAT] => Self::TrailFormat,
             ["range", since, NONE] => Self::Range { since: Micros::new(number(since)?), until: None },
             ["range", since, until] => {
                 Self::Range { since: Micros::new(number(since)?), until: Some(Micros::new(number(until)?)) }
@@ -220,6 +261,19 @@ impl Record {
                 position: number(position)?,
                 path: hashes(path)?,
             },
+            ["stream", name] => Self::Stream(text(name)?),
+            ["system", NONE] => Self::System(None),
+            ["system", key] => Self::System(Some(Box::new(VerifierKey::parse(key).ok()?))),
+            ["hidden", hash] => Self::Hidden(Hash::new(bytes(hash)?.try_into().ok()?)),
+            ["state", note, leaf, path] => Self::State { note: text(note)?, commit: included(leaf, path)? },
+            ["keys", end, proof] => Self::Keys { end: bytes(end)?, proof: bytes(proof)? },
+            ["later", index, leaf, leaf_path, operation, position, path] => Self::Later {
+                index: LogIndex::new(number(index)?),
+                transaction: included(leaf, leaf_path)?,
+                operation: bytes(operation)?,
+                position: number(position)?,
+                path: hashes(path)?,
+            },
             ["trail", name] => Self::Trail(LedgerName::new(name).ok()?),
             ["single", name] => Self::Single(LedgerName::new(name).ok()?),
             ["ledger", name] => Self::Ledger(LedgerName::new(name).ok()?),
@@ -233,25 +287,50 @@ impl Record {
     }
 }
 
+fn bytes(field: &str) -> Option<Vec<u8>> {
+    if field == NONE { Some(Vec::new()) } else { STANDARD.decode(field).ok() }
+}
+
+fn text(field: &str) -> Option<String> {
+    String::from_utf8(bytes(field)?).ok()
+}
+
+fn salted(field: &str) -> Option<Salt> {
+    Salt::try_from(bytes(field)?).ok()
+}
+
+fn number(field: &str) -> Option<u64> {
+    field.parse::<u64>().ok().filter(|number| number.to_string() == field)
+}
+
+fn hashes(field: &str) -> Option<Vec<Hash>> {
+    match bytes(field)?.as_chunks::<{ Hash::LEN }>() {
+        (hashes, []) => Some(hashes.iter().copied().map(Hash::new).collect()),
+        _ => None,
+    }
+}
+
+fn included(leaf: &str, path: &str) -> Option<LeafProof> {
+    Some(LeafProof { leaf: bytes(leaf)?, path: hashes(path)? })
+}
+
 /// Reads a proof file, one record at a time.
 pub(crate) struct Records<'a> {
     lines: Lines<Box<dyn BufRead + 'a>>,
-    pub(crate) is_trail: bool,
+    pub(crate) version: Version,
 }
 
 impl<'a> Records<'a> {
     pub(crate) fn open(file: impl Read + 'a) -> Result<Self, VerifyError> {
         let lines = Lines::new(decode(file).map_err(VerifyError::ReadProof)?, MAX_LINE);
-        let mut records = Self { lines, is_trail: false };
-        records.is_trail = match records.line()?.as_deref() {
-            Some(FORMAT) => false,
-            Some(TRAIL_FORMAT) => true,
-            _ => {
-                return Err(records.problem(format_args!(
-                    "this is not a proof file of the format {FORMAT} or {TRAIL_FORMAT}"
-                )));
-            }
-        };
+        let mut records = Self { lines, version: Version::One };
+        let first = records.line()?;
+        records.version = [Version::One, Version::Two, Version::Three]
+            .into_iter()
+            .find(|version| first.as_deref() == Some(version.name()))
+            .ok_or_else(|| {
+                records.problem("this is not a proof file of the format quorate-range/1, 2 or 3")
+            })?;
         Ok(records)
     }
 

@@ -4,6 +4,8 @@
 //! must give the edge in the inclusion path of the last leaf, so no leaf between them is changed or missing. Commit times never
 //! decrease, so a leaf on either side of the range shows that none lies outside. Nothing is established before the last line.
 
+use std::ops::Range;
+
 use quorate_core::display::{self, shorten};
 use quorate_core::entry::{Leaf, OpKind, Operation, Salt, TransactionLeaf, meta_digest};
 use quorate_core::hash::{Hash, leaf_hash};
@@ -18,14 +20,16 @@ use crate::error::VerifyError;
 use crate::proof_file::{Eraser, Record, Records, erase_of};
 use crate::row::{COLUMNS, LEDGER, Row, Transaction, VALUE, VALUE_ENCODING, rfc3339, set_value, value_of};
 use crate::rows_file::Rows;
+use crate::streams::{Streams, Tally, count_writes, window};
 use crate::summary::{End, Summary};
 
-/// The two files of a range, and the times that the proof states.
+/// The two files of a range, and the times and streams that the proof states.
 pub(crate) struct Files<'a> {
     pub(crate) proof: Records<'a>,
     pub(crate) rows: Rows<'a>,
     pub(crate) since: Micros,
     pub(crate) until: Option<Micros>,
+    pub(crate) streams: Streams,
 }
 
 /// The ledger that a section must be of.
@@ -38,16 +42,26 @@ pub(crate) struct Expected<'a> {
     pub(crate) control: Option<&'a Signers>,
 }
 
-/// Verifies the lines from `checkpoint` to `last`, and their rows.
+/// Verifies the lines from `checkpoint` to `last` with their rows, and then the keys of the streams.
 pub(crate) fn verify(files: &mut Files<'_>, expected: Expected<'_>) -> Result<Summary, VerifyError> {
-    let Files { proof, rows, since, until } = files;
+    let Files { proof, rows, since, until, streams } = files;
     let Record::Checkpoint(note) = proof.read()? else {
         return Err(proof.problem("expected the checkpoint of the range"));
     };
-    let summary = Summary::new(*since, open(expected.signers, &note)?);
-    let mut verifier = Verifier { expected, proof, rows, until: *until, eraser: None, summary };
-    verifier.leaves()?;
-    Ok(verifier.summary)
+    let summary = Summary::new(*since, open(expected.signers, &note)?, streams.clone());
+    let (until, written) = (*until, Tally::default());
+    let mut verifier = Verifier { expected, proof, rows, until, eraser: None, start: 0, written, summary };
+    let window = verifier.leaves()?;
+    let Verifier { written, summary, .. } = verifier;
+    if !streams.is_all() && !window.is_empty() {
+        let ledger = (expected.signers, &*summary.checkpoint.checkpoint().origin);
+        if count_writes(proof, streams, ledger, &window)? != written {
+            return Err(proof.problem(format_args!(
+                "the ledger has more writes of {streams} in this range: a row is missing"
+            )));
+        }
+    }
+    Ok(summary)
 }
 
 fn open(signers: &Signers, note: &str) -> Result<CertifiedCheckpoint, PolicyError> {
@@ -82,34 +96,55 @@ struct Verifier<'a, 'f> {
     until: Option<Micros>,
     /// The transaction that the proof file last named as an eraser.
     eraser: Option<ProvenEraser>,
+    /// The first log index that can have rows.
+    start: u64,
+    written: Tally,
     summary: Summary,
 }
 
 impl Verifier<'_, '_> {
-    fn leaves(&mut self) -> Result<(), VerifyError> {
+    /// Returns the log indexes of the range.
+    fn leaves(&mut self) -> Result<Range<u64>, VerifyError> {
         let (Record::First { index: first, path }, Record::Leaf(mut leaf)) =
             (self.proof.read()?, self.proof.read()?)
         else {
             return Err(self.proof.problem("expected the first leaf and its path"));
         };
         let mut tree = self.edge_before(first, &leaf, &path)?;
-        let mut previous = None;
+        let times = self.summary.since..self.until.unwrap_or(Micros::new(u64::MAX));
+        let mut time = self.leaf(first, &leaf, None)?;
+        let first = (first, time);
+        self.start = window(&times, first, first).start;
         loop {
             let index = tree.size().next_index();
-            let time = self.leaf(index, &leaf, previous)?;
             match self.proof.read()? {
-                Record::Leaf(next) => {
+                mut next @ (Record::Leaf(_) | Record::Hidden(_)) => {
                     tree.push(leaf_hash(&leaf));
-                    (leaf, previous) = (next, Some(time));
+                    while let Some(hash) = self.hidden(&next) {
+                        tree.push(hash);
+                        next = self.proof.read()?;
+                    }
+                    let Record::Leaf(next) = next else { return Err(self.proof.problem("expected a leaf")) };
+                    time = self.leaf(tree.size().next_index(), &next, Some(time))?;
+                    leaf = next;
                 }
                 Record::Last { path } if self.edge_before(index, &leaf, &path)? == tree => {
-                    return self.close(index, time);
+                    self.close(index, time)?;
+                    return Ok(window(&times, first, (index, time)));
                 }
                 Record::Last { .. } => {
                     return Err(self.proof.problem("the leaves are not those of the certified log"));
                 }
                 _ => return Err(self.proof.problem("expected a leaf, or the path of the last one")),
             }
+        }
+    }
+
+    /// Only a range that is limited to streams may hide anything, because only its writes are counted.
+    fn hidden(&self, record: &Record) -> Option<Hash> {
+        match record {
+            Record::Hidden(hash) if !self.summary.streams.is_all() => Some(*hash),
+            _ => None,
         }
     }
 
@@ -183,23 +218,30 @@ impl Verifier<'_, '_> {
             }
             _ => return Err(self.proof.problem(format_args!("expected the author of transaction {index}"))),
         };
-        let mut operations = Frontier::new();
+        let (mut operations, earlier_rows) = (Frontier::new(), self.summary.rows);
         for position in 0..leaf.op_count {
-            operations.push(leaf_hash(&self.operation(&transaction, position)?));
+            let record = self.proof.read()?;
+            operations.push(match self.hidden(&record) {
+                Some(hash) => hash,
+                None => leaf_hash(&self.operation(&transaction, position, record)?),
+            });
         }
         if operations.root() != leaf.ops_root {
             return Err(self
                 .proof
                 .problem(format_args!("these are not the operations of transaction {index}")));
         }
-        self.summary.transactions += 1;
-        self.summary.rows += u64::from(leaf.op_count);
+        self.summary.transactions += u64::from(self.summary.rows > earlier_rows);
         Ok(())
     }
 
     /// Verifies the next operation against its row, and returns its encoding.
-    fn operation(&mut self, of: &Transaction, position: u32) -> Result<Vec<u8>, VerifyError> {
-        let mut record = self.proof.read()?;
+    fn operation(
+        &mut self,
+        of: &Transaction,
+        position: u32,
+        mut record: Record,
+    ) -> Result<Vec<u8>, VerifyError> {
         if let Record::Eraser(eraser) = &record {
             self.eraser = Some(self.eraser(eraser)?);
             record = self.proof.read()?;
@@ -214,6 +256,12 @@ impl Verifier<'_, '_> {
                 .problem(format_args!("an operation of transaction {} is missing", of.index)));
         };
         let operation = Operation::decode(encoded).map_err(|error| self.proof.problem(error))?;
+        if !self.summary.streams.selects(&operation) {
+            let streams = &self.summary.streams;
+            return Err(self.proof.problem(format_args!("this operation is not a write of {streams}")));
+        }
+        self.written.add_row(self.start, &operation);
+        self.summary.rows += 1;
         match (&record, operation.kind) {
             (Record::Value { salt, attributes, .. }, OpKind::Put) => {
                 self.row(of.row(&operation, attributes, None), Some((&operation, salt, attributes)))?;

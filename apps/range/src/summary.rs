@@ -3,6 +3,8 @@
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::Micros;
 
+use crate::streams::Streams;
+
 /// How far commit times may lag behind the cosigners' clocks before an idle ledger's range is wrongly taken as complete.
 const CLOCK_MARGIN_S: u64 = 60;
 
@@ -37,8 +39,13 @@ pub struct Summary {
     pub erased: u64,
     /// The checkpoint that the range is proven under. In a trail, that of the last ledger in the range.
     pub checkpoint: CertifiedCheckpoint,
-    /// `None` if the proof is about one ledger, and says nothing about a trail that may continue it.
+    /// `None` if the range is proven without a later ledger or a control ledger.
     pub trail: Option<TrailSummary>,
+    /// The streams that the range is limited to. The counts are of these streams.
+    pub streams: Streams,
+    /// Whether `complete_until` is only the time of the ledger's last commit, because the proof does not show that the idle ledger
+    /// was not rotated afterwards.
+    pub is_rotation_unknown: bool,
     /// The time of the last leaf in the proof.
     pub(crate) last: Micros,
 }
@@ -58,7 +65,7 @@ pub struct TrailSummary {
 
 impl Summary {
     /// A range without rows, which is open until [`Summary::close`] is called.
-    pub(crate) const fn new(since: Micros, checkpoint: CertifiedCheckpoint) -> Self {
+    pub(crate) const fn new(since: Micros, checkpoint: CertifiedCheckpoint, streams: Streams) -> Self {
         Self {
             since,
             complete_until: since,
@@ -68,14 +75,21 @@ impl Summary {
             erased: 0,
             checkpoint,
             trail: None,
+            streams,
+            is_rotation_unknown: false,
             last: since,
         }
     }
 
-    /// Whether [`Summary::complete_until`] holds only because one ledger was idle, which it also is once a trail has moved on from it.
-    #[must_use]
-    pub fn may_omit_later_ledgers(&self) -> bool {
-        self.trail.as_ref().is_none_or(|trail| trail.is_single_ledger) && self.complete_until > self.last
+    /// A rotated ledger is idle for ever, so idleness counts only until the time at which the ledger is known to have been current.
+    /// Returns whether that shortens the range.
+    pub(crate) fn limit_idleness(&mut self, current_until: Micros) -> bool {
+        let proven = current_until.max(self.last);
+        let is_shortened = proven < self.complete_until;
+        if is_shortened {
+            (self.end, self.complete_until) = (End::Open, proven);
+        }
+        is_shortened
     }
 
     /// Records how the range ends. `last` is the time of the last leaf in the proof, which must be either the first leaf after

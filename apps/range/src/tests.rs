@@ -7,10 +7,12 @@ use std::sync::Arc;
 use quorate_core::entry::{OpKind, Operation, op_path};
 use quorate_core::position::{LogIndex, Micros};
 use quorate_model::{Ledger, Op, put};
+use quorate_verifier::Signers;
 
+use crate::header::{Header, Subject};
 use crate::proof_file::{Eraser, Record};
 use crate::writer::{Bounds, Erasure, Held, Writer};
-use crate::{End, Format, Summary, VerifyError, verify};
+use crate::{End, Format, Scope, Streams, Summary, VerifyError, verify, verify_scope};
 
 const SECOND: u64 = Micros::PER_SECOND;
 
@@ -33,7 +35,8 @@ struct Files {
 
 impl Files {
     fn verify(&self, ledger: &Ledger) -> Result<Summary, VerifyError> {
-        verify(&ledger.policy(), self.rows.as_bytes(), self.proof.as_bytes())
+        let scope = Scope { single_ledger: true, ..Scope::default() };
+        verify_scope(&Signers::new(&ledger.policy()), &scope, self.rows.as_bytes(), self.proof.as_bytes())
     }
 
     #[track_caller]
@@ -83,7 +86,13 @@ fn export_leaves(ledger: &Ledger, format: Format, seconds: Range<u64>, (first, l
     let bound = |index| (LogIndex::new(index), ledger.leaf_proof(index));
     let bounds = Bounds { checkpoint: ledger.certified(), first: bound(first), last: bound(last) };
     let times = time(seconds.start)..time(seconds.end);
-    let mut writer = Writer::begin(format, (&mut rows, &mut proof), times, bounds).unwrap();
+    let streams = Streams::all();
+    let until = (bounds.summary(&times, &streams).unwrap().end != End::Open).then_some(times.end);
+    format.begin(&mut rows, false).unwrap();
+    let header =
+        Header { since: times.start, until, streams: Streams::all(), system: None, subject: Subject::Log };
+    header.write(&mut proof).unwrap();
+    let mut writer = Writer::section(format, (&mut rows, &mut proof), "", (times, &streams), bounds).unwrap();
     for index in first..=last {
         let Some(time) = writer.leaf(LogIndex::new(index), &ledger.leaf_proof(index).leaf).unwrap() else {
             continue;
@@ -296,6 +305,18 @@ fn the_golden_export_of_a_trail_verifies_and_needs_every_line() {
             "without line {at}"
         );
     }
+}
+
+/// Two ledgers, with a key that was written twice more after the range. The policy is from before the rotation.
+#[test]
+fn the_golden_export_of_a_stream_verifies() {
+    let policy = quorate_core::policy::Policy::parse(include_bytes!("../vectors/streams.policy")).unwrap();
+    let streams = Streams::only(quorate_client::EventStream::new("app")).unwrap();
+    let (rows, proof) =
+        (include_bytes!("../vectors/streams.csv"), include_bytes!("../vectors/streams.proof"));
+    let scope = Scope { streams, ..Scope::default() };
+    let summary = verify_scope(&Signers::new(&policy), &scope, &rows[..], &proof[..]).unwrap();
+    assert_eq!((summary.rows, summary.transactions, summary.end), (4, 3, End::Cosignatures));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use quorate_core::answer::{Contents, LeafProof, Meta};
 use quorate_core::entry::{Leaf, OpKind, Operation};
-use quorate_core::hash::Hash;
+use quorate_core::hash::{Hash, leaf_hash};
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::{LogIndex, Micros, Revision};
 
@@ -14,7 +14,8 @@ use crate::error::ExportError;
 use crate::proof_file::{Eraser, Record};
 use crate::row::{Transaction, set_value};
 use crate::rows_file::Format;
-use crate::summary::{End, Summary, end};
+use crate::streams::{Streams, window};
+use crate::summary::Summary;
 
 /// The proof that a value was erased.
 pub(crate) struct Erasure {
@@ -39,6 +40,20 @@ pub(crate) struct Bounds {
     pub(crate) last: (LogIndex, LeafProof),
 }
 
+impl Bounds {
+    /// What these leaves prove about a range that has no rows yet.
+    pub(crate) fn summary(&self, times: &Range<Micros>, streams: &Streams) -> Result<Summary, ExportError> {
+        let mut summary = Summary::new(times.start, self.checkpoint.clone(), streams.clone());
+        summary.close(Some(times.end), timed(&self.last)?.1);
+        Ok(summary)
+    }
+
+    /// The log indexes of the range.
+    pub(crate) fn window(&self, times: &Range<Micros>) -> Result<Range<u64>, ExportError> {
+        Ok(window(times, timed(&self.first)?, timed(&self.last)?))
+    }
+}
+
 pub(crate) struct Writer<R, P> {
     format: Format,
     rows: R,
@@ -53,40 +68,22 @@ pub(crate) struct Writer<R, P> {
 }
 
 impl<R: Write, P: Write> Writer<R, P> {
-    /// Begins the files of one ledger.
-    pub(crate) fn begin(
-        format: Format,
-        (mut rows, mut proof): (R, P),
-        times: Range<Micros>,
-        bounds: Bounds,
-    ) -> Result<Self, ExportError> {
-        let last_time = time_of(bounds.last.0, &bounds.last.1.leaf)?;
-        // The proof states no end time that it cannot support.
-        let until =
-            Some(times.end).filter(|until| end(Some(*until), last_time, &bounds.checkpoint).0 != End::Open);
-        format.begin(&mut rows, false)?;
-        for record in [Record::Format, Record::Range { since: times.start, until }] {
-            writeln!(proof, "{record}")?;
-        }
-        Self::section(format, (rows, proof), "", times, bounds)
-    }
-
     /// Continues files that have their headers.
     pub(crate) fn section(
         format: Format,
         (rows, mut proof): (R, P),
         ledger: &str,
-        times: Range<Micros>,
-        Bounds { checkpoint, first, last }: Bounds,
+        (times, streams): (Range<Micros>, &Streams),
+        bounds: Bounds,
     ) -> Result<Self, ExportError> {
+        let summary = bounds.summary(&times, streams)?;
+        let Bounds { checkpoint, first, last } = bounds;
         for record in [
             Record::Checkpoint(checkpoint.note().to_string()),
             Record::First { index: first.0, path: first.1.path },
         ] {
             writeln!(proof, "{record}")?;
         }
-        let mut summary = Summary::new(times.start, checkpoint);
-        summary.close(Some(times.end), time_of(last.0, &last.1.leaf)?);
         let ledger = ledger.to_owned();
         Ok(Self { format, rows, proof, ledger, times, last_path: last.1.path, eraser: None, summary })
     }
@@ -99,6 +96,11 @@ impl<R: Write, P: Write> Writer<R, P> {
             Ok(Leaf::Commit(_)) => Ok(None),
             _ => Err(ExportError::Unknown(index)),
         }
+    }
+
+    /// Adds the next leaf or operation without showing it.
+    pub(crate) fn hide(&mut self, encoded: &[u8]) -> io::Result<()> {
+        self.record(&Record::Hidden(leaf_hash(encoded)))
     }
 
     pub(crate) fn transaction(
@@ -164,10 +166,10 @@ impl<R: Write, P: Write> Writer<R, P> {
     }
 }
 
-fn time_of(index: LogIndex, leaf: &[u8]) -> Result<Micros, ExportError> {
-    match Leaf::decode(leaf) {
-        Ok(Leaf::Transaction(leaf)) => Ok(leaf.time),
-        Ok(Leaf::Commit(leaf)) => Ok(leaf.time),
-        _ => Err(ExportError::Unknown(index)),
+fn timed((index, proof): &(LogIndex, LeafProof)) -> Result<(LogIndex, Micros), ExportError> {
+    match Leaf::decode(&proof.leaf) {
+        Ok(Leaf::Transaction(leaf)) => Ok((*index, leaf.time)),
+        Ok(Leaf::Commit(leaf)) => Ok((*index, leaf.time)),
+        _ => Err(ExportError::Unknown(*index)),
     }
 }

@@ -3,8 +3,9 @@
 use std::io::BufWriter;
 use std::path::{Path, PathBuf};
 
+use quorate_client::EventStream;
 use quorate_files::{Draft, Readers};
-use quorate_range::{End, Format, Summary};
+use quorate_range::{End, Format, Streams, Summary};
 
 use crate::args::{ArchiveArgs, Global, RowFormat, TimeRangeArgs, TrailArgs};
 use crate::error::{CliError, Exit};
@@ -25,10 +26,15 @@ ones from their archives. Requires the reader role. See docs/ranges.md.
 
   quorate export --since 2026-03-01 --until 2026-03-31 --out march.csv
   quorate export --since 7d --out week.jsonl
+  quorate export --since 7d --stream tenant-a --out tenant-a.csv
   quorate verify --range march.csv --since 2026-03-01 --until 2026-03-31 --policy default.policy")]
 pub(crate) struct Args {
     #[command(flatten)]
     times: TimeRangeArgs,
+
+    /// Export only the events of this stream, and prove that none of them is missing; can be repeated
+    #[arg(long = "stream", value_name = "NAME", value_parser = EventStream::new)]
+    streams: Vec<EventStream>,
 
     /// File for the rows: JSON lines if its name ends with .jsonl, .ndjson or .json, and otherwise CSV; -o csv or -o jsonl overrides that
     #[arg(long, value_name = "FILE")]
@@ -64,8 +70,16 @@ impl Args {
     }
 }
 
+/// The streams that --stream names, or all keys without it.
+pub(super) fn streams(named: &[EventStream]) -> Result<Streams, CliError> {
+    if named.is_empty() {
+        return Ok(Streams::all());
+    }
+    Streams::only(named.iter().cloned()).map_err(|error| CliError::usage(error, "use several exports"))
+}
+
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    let times = args.times.range()?;
+    let (times, streams) = (args.times.range()?, streams(&args.streams)?);
     let proof = args.proof.clone().unwrap_or_else(|| range::proof_beside(&args.out));
     let files = (begin(&args.out, args.overwrite)?, begin(&proof, args.overwrite)?);
     if files.0.target() == files.1.target() {
@@ -84,7 +98,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         };
         let writers = (BufWriter::new(files.0.file()), BufWriter::new(files.1.file()));
         let exported = tokio::select! {
-            exported = Box::pin(quorate_range::export_trail(&trail, times, args.format(global), writers, progress)) => {
+            exported = Box::pin(quorate_range::export_streams(&trail, &streams, times, args.format(global), writers, progress)) => {
                 exported.map_err(CliError::from)
             }
             signal = stop.received() => Err(CliError::other(format!("stopped by {signal}; no file was written"))),
@@ -115,14 +129,22 @@ fn report(session: &Session, args: &Args, proof: &Path, summary: &Summary) -> Re
             "ledger {ledger} was only just rotated, so its end is not proven yet, and the range is open; export it again \
              in two minutes"
         ));
+    } else if summary.is_rotation_unknown {
+        output.warn(
+            "without _system, nothing shows that the idle ledger was not rotated, so the range is complete only up to its last commit; \
+             export it from the cluster, with a policy that lists _system and a role that can read it",
+        );
     } else if summary.end == End::Open && args.times.until.is_some() {
         output.warn(
             "--until has not passed yet, or only just: the range is open, and more may be committed in it; for a closed \
              range, export it again two minutes after its end",
         );
     }
+    if summary.rows == 0 && !summary.streams.is_all() {
+        output.warn(&format!("the range has no event of {}", summary.streams));
+    }
     let policy = match &summary.trail {
-        Some(trail) => format!("{} --trail", trail.name),
+        Some(trail) => trail.name.clone(),
         None => text::shell_word(&session.ledger_name).to_string(),
     };
     output.hint(&format!(

@@ -64,8 +64,7 @@ The name of a rotated trail gives the policy of the whole trail.
         #[arg(long)]
         trail: bool,
 
-        /// Export the policy of this ledger alone, without asking the cluster whether it starts a rotated trail
-        #[arg(long, conflicts_with = "trail")]
+        #[arg(from_global)]
         single_ledger: bool,
 
         #[command(flatten)]
@@ -153,7 +152,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             Err(CliError::usage("--if-not-exists needs a file to check", "add --out FILE"))
         }
         Command::Export { out, follow, accept_weaker, trail, single_ledger, if_not_exists } => {
-            // With the policy of its first ledger, a trail's range would verify without its later events.
+            // A client needs `_system` to follow a trail's rotations.
             let may_be_trail = has_cluster && !single_ledger && names::check(ledger).is_ok();
             let follow = *follow || if_not_exists.is_set();
             let export = |policy| export(global, policy, out.as_deref(), *if_not_exists);

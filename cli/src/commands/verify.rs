@@ -37,8 +37,8 @@ If nodes were replaced, the proofs of those changes are read from the membership
 proof (see docs/membership-file.md). Without it, the reason of the failure is unknown_signers.
 
 For a range, every row must be genuine and none may be missing. A genuine export of another range
-verifies too, so give the times and the --ledger that you asked for. The range of a trail needs
-the policy from `quorate policy export --trail` (see docs/ranges.md).
+verifies too, so give the times and the --ledger that you asked for. The name of a ledger means its
+whole trail. An export that is limited to streams needs the same --stream here (see docs/ranges.md).
 
   quorate verify --receipt now.tlog-proof --policy default.policy
   quorate verify app.rpm --receipt app.tlog-proof --policy default.policy

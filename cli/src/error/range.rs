@@ -6,6 +6,7 @@ use quorate_admin::retention::RetentionError;
 use quorate_range::{ExportError, VerifyError};
 
 use super::{CliError, Exit};
+use crate::output::range::PROVE_ROTATION;
 
 impl From<ExportError> for CliError {
     fn from(error: ExportError) -> Self {
@@ -89,6 +90,21 @@ impl CliError {
                 format!(
                     "get the trail's policy from a source that you trust: `quorate policy export --ledger {trail} --trail`"
                 ),
+            ),
+            VerifyError::FirstLedgerAlone(_) => Self::unverified(
+                format!("{}: {error}", proof.display()),
+                "ask for an export of the whole trail, or add --single-ledger if you need only this ledger",
+            ),
+            VerifyError::RotationUnknown { .. } => {
+                Self::unverified(format!("{}: {error}", proof.display()), PROVE_ROTATION)
+            }
+            VerifyError::OtherLedger { .. } => Self::unverified(
+                format!("{}: {error}", proof.display()),
+                "give the --ledger that you asked for, or ask for an export of the range that you need",
+            ),
+            VerifyError::OtherStreams { .. } => Self::unverified(
+                format!("{}: {error}", proof.display()),
+                "give --stream for each stream that you asked for, or ask for an export of the range that you need",
             ),
             VerifyError::Proof { .. } => Self::unverified(
                 format!("{}: {error}", proof.display()),

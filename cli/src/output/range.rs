@@ -8,6 +8,10 @@ use serde::Serialize;
 use super::json::Checkpoint;
 use super::{text, time};
 
+/// The step for a proof that does not show whether its idle ledger was rotated.
+pub(crate) const PROVE_ROTATION: &str = "ask for the range to be exported again with this release, by a client that can read _system; \
+                                         or add --single-ledger if you know that the ledger was not rotated";
+
 /// The default name of the proof file.
 pub(crate) fn proof_beside(rows: &Path) -> PathBuf {
     let mut name = rows.as_os_str().to_owned();
@@ -36,8 +40,10 @@ pub(crate) struct Document {
     erased: String,
     verified: bool,
     checkpoint: Checkpoint,
-    /// `None` if the proof is only about the ledger of `checkpoint`.
+    /// `None` if the range is only of the ledger of `checkpoint`.
     trail: Option<Trail>,
+    /// `None` if the range is not limited to streams.
+    streams: Option<Vec<String>>,
 }
 
 #[derive(Debug, Serialize)]
@@ -69,6 +75,8 @@ impl Document {
                 ledgers: trail.ledgers.clone(),
                 complete_until_ledger: trail.complete_until_ledger.clone(),
             }),
+            streams: (!summary.streams.is_all())
+                .then(|| summary.streams.names().map(str::to_owned).collect()),
         }
     }
 
@@ -97,12 +105,14 @@ impl Document {
             }
             _ => format!("trail   {}, 1 ledger\n", trail.name),
         });
+        let streams = self.streams.as_ref().map(|_| format!("only    {}\n", summary.streams));
         format!(
-            "{done}: {} with {}\n{}ledger  {}\nfrom    {}\nuntil   {until}\nrows    {} in {}; {}\n{}\n",
+            "{done}: {} with {}\n{}ledger  {}\n{}from    {}\nuntil   {until}\nrows    {} in {}; {}\n{}\n",
             text::line(&self.file),
             text::line(&self.proof),
             trail.unwrap_or_default(),
             text::line(&self.checkpoint.origin),
+            streams.unwrap_or_default(),
             self.since.as_deref().unwrap_or("the beginning of the ledger"),
             count(summary.rows, "row"),
             count(summary.transactions, "transaction"),

@@ -18,6 +18,7 @@ mod get;
 mod hardening;
 mod health;
 mod history;
+mod key_proof;
 mod leadership;
 mod ledger_info;
 mod lineage;
@@ -32,10 +33,13 @@ mod receipts;
 mod relay;
 mod removal;
 mod restore;
+mod rotation;
+mod rotation_claims;
 mod scan;
 mod signed_change;
 mod subscribe;
 mod system_records;
+mod trail_erasures;
 
 pub use access::{
     Access, AccessChange, BackupReport, ClaimPattern, Credential, Grant, Issuer, LoginRule, Principal,
@@ -51,10 +55,12 @@ pub use failover::Failover;
 pub use freezes::FreezeChange;
 pub use health::{ClusterHealth, NodeHealth, NodeState};
 pub use history::{History, HistoryPage};
+pub use key_proof::KeyProof;
 pub use leadership::Deposition;
 pub use lineage::{Continuation, Lineage, LineageLedger};
 pub use login::Login;
 pub use members::{Admin, Frozen, InvitationInfo, Invited, MemberInfo, Members, MovedNode, PeerAddress};
 pub use relay::{Relay, RelayTarget};
+pub use rotation::Rotation;
 pub use scan::{Scan, ScanPage};
 pub use subscribe::Subscription;

@@ -1,8 +1,9 @@
 //! What an auditor and an eraser receive from others: exported ranges, and lists of values.
 
 use quorate_admin::retention::{read_list, write_list};
+use quorate_client::{EventStream, Signers};
 use quorate_core::policy::Policy;
-use quorate_range::verify;
+use quorate_range::{Scope, Streams, verify, verify_scope};
 
 use crate::target::Target;
 
@@ -13,10 +14,15 @@ const PROOF: &[u8] = include_bytes!("../../../apps/range/vectors/range.proof");
 const TRAIL_POLICY: &[u8] = include_bytes!("../../../apps/range/vectors/trail.policy");
 const TRAIL_CSV: &[u8] = include_bytes!("../../../apps/range/vectors/trail.csv");
 const TRAIL_PROOF: &[u8] = include_bytes!("../../../apps/range/vectors/trail.proof");
+const STREAMS_POLICY: &[u8] = include_bytes!("../../../apps/range/vectors/streams.policy");
+const STREAMS_CSV: &[u8] = include_bytes!("../../../apps/range/vectors/streams.csv");
+const STREAMS_PROOF: &[u8] = include_bytes!("../../../apps/range/vectors/streams.proof");
+/// The commit times of the stream's writes on either side of that range.
+const STREAMS_NEIGHBOURS: [u64; 2] = [1_799_409_042_864_878, 1_799_409_043_492_066];
 
-pub(crate) fn targets() -> [Target; 4] {
+pub(crate) fn targets() -> [Target; 5] {
     let policy = Policy::parse(POLICY).expect("it is a policy");
-    [rows(policy.clone()), proofs(policy), trail_proofs(), lists()]
+    [rows(policy.clone()), proofs(policy), trail_proofs(), stream_proofs(), lists()]
 }
 
 /// Rows that verify still show the values of the range.
@@ -59,6 +65,19 @@ fn trail_proofs() -> Target {
             genuine.trail.clone().map(|trail| trail.ledgers)
         );
         assert!(summary.complete_until.as_secs() < cosigned_s);
+        true
+    })
+}
+
+/// No proof makes the same rows stand for a time in which their stream had other writes.
+fn stream_proofs() -> Target {
+    let signers = Signers::new(&Policy::parse(STREAMS_POLICY).expect("it is a policy"));
+    let streams = Streams::only(EventStream::new("app")).expect("it is one stream");
+    let scope = Scope { streams, ..Scope::default() };
+    Target::new("range-streams-proof", [STREAMS_PROOF], move |proof| {
+        let Ok(summary) = verify_scope(&signers, &scope, STREAMS_CSV, proof) else { return false };
+        let [before, after] = STREAMS_NEIGHBOURS;
+        assert!(before < summary.since.get() && summary.complete_until.get() <= after);
         true
     })
 }

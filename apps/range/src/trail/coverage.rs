@@ -19,6 +19,13 @@ pub(super) enum Status {
     Single,
 }
 
+impl Status {
+    /// The current ledger erases its own values. A stand-in would let an export leave out a value that every read still returns.
+    pub(super) const fn has_stand_ins(&self) -> bool {
+        !matches!(self, Self::Current { .. })
+    }
+}
+
 pub(super) struct Coverage {
     times: Range<Micros>,
     total: Option<Summary>,
@@ -58,6 +65,9 @@ impl Coverage {
         is_dropped: bool,
         mut section: Summary,
     ) -> bool {
+        if let Status::Current { until } = status {
+            section.limit_idleness(*until);
+        }
         (section.end, section.complete_until) = self.end_of(status, is_dropped, &section);
         let is_proven = section.end != End::Open;
         self.trail.ledgers.push(ledger.to_owned());
@@ -87,10 +97,6 @@ impl Coverage {
             (End::Leaf, _) => (End::Leaf, self.times.end),
             (_, Status::Rotated { .. }) if is_dropped => (End::Leaf, self.times.end),
             (_, Status::Rotated { time, .. }) if *time < idle_until => (End::Cosignatures, self.times.end),
-            // A rotated ledger is idle for ever, so idleness counts only for as long as the ledger is known to have been current.
-            (_, Status::Current { until }) if idle_until.min(*until) < self.times.end => {
-                (End::Open, idle_until.min(*until).max(section.last))
-            }
             (end, _) => (end, section.complete_until),
         }
     }

@@ -1,99 +1,128 @@
 //! Reads the range of a trail from a cluster and its archives, one ledger at a time.
 
-use std::fmt::Display;
 use std::io::Write;
 use std::ops::Range;
 
-use quorate_client::{Checkpoint, Client, Ledger, Receipt, Signers};
+use quorate_client::{Checkpoint, Client, Ledger, Receipt};
 use quorate_core::dropped::dropped_key;
-use quorate_core::frozen::frozen_key;
 use quorate_core::name::LedgerName;
 use quorate_core::position::Micros;
-use quorate_trail::offline::{System, log_key_receipt};
+use quorate_trail::offline::log_key_receipt;
 use quorate_trail::{Link, Trail};
 
 use super::coverage::{Coverage, Status};
-use super::records::Freezes;
+use super::first_ledger::export_first;
+use super::rotations::{Rotations, name_of, system_key, unproven};
 use crate::erasures::StandIns;
 use crate::error::ExportError;
-use crate::export::{bounds, export, leaves};
+use crate::export::{Output, bounds};
+use crate::header::{Header, Subject};
 use crate::proof_file::{Proves, Record};
 use crate::rows_file::Format;
+use crate::streams::Streams;
 use crate::summary::{End, Summary};
-use crate::writer::Writer;
 
 /// Any writer can add a link, but none may make a line of the proof too long with it.
 const MAX_LINK_BYTES: usize = 4 << 10;
-/// How often a freeze record is read again because it changed meanwhile.
-const FREEZE_READS: usize = 5;
 
-/// Like [`export`], for all the ledgers of a trail that were current during `times`. Dropped ledgers are read from their archives, and
-/// values that the trail has erased are left out even if a node or an archive still has them.
+/// Writes every operation whose commit time is in `times` to `rows`, and its proof to `proof`. Both should be buffered.
 ///
-/// If the range needs nothing but one ledger's own log, the files are exactly those of [`export`]. `progress` restarts for each ledger.
+/// The range covers all the ledgers of the trail that starts with `ledger`. Dropped ledgers are read from their archives, and values
+/// that the trail has erased are left out even if a node or an archive still has them.
+///
+/// If the end of `times` cannot be shown to have passed, the range is [open](crate::End::Open). `progress` receives the
+/// number of leaves that are written and their total, and restarts for each ledger.
 ///
 /// # Errors
 /// [`ExportError`]. What was written until then does not verify.
+pub async fn export(
+    ledger: &Ledger,
+    times: Range<Micros>,
+    format: Format,
+    files: (impl Write, impl Write),
+    progress: impl FnMut(u64, u64),
+) -> Result<Summary, ExportError> {
+    export_trail(&Box::pin(Trail::open(ledger)).await?, times, format, files, progress).await
+}
+
+/// Like [`export`], for a trail that is already open, or a [single](Trail::single) ledger of it.
+///
+/// # Errors
+/// As [`export`].
 pub async fn export_trail(
     trail: &Trail,
     times: Range<Micros>,
     format: Format,
-    (mut rows, proof): (impl Write, impl Write),
+    files: (impl Write, impl Write),
     progress: impl FnMut(u64, u64),
 ) -> Result<Summary, ExportError> {
-    let stand_ins = Box::pin(StandIns::read(trail)).await?;
-    let is_single = !trail.is_rotated();
-    if is_single && !stand_ins.has_any_in(trail.name()) {
-        return Box::pin(export(trail.current(), times, format, (rows, proof), progress)).await;
-    }
-    format.begin(&mut rows, true)?;
-    let coverage = Coverage::new(trail.name(), is_single, times.clone());
-    let mut exporter = Exporter {
-        client: trail.client(),
-        times,
-        format,
-        rows,
-        proof,
-        progress,
-        stand_ins,
-        is_single,
-        coverage,
-    };
-    exporter.begin(trail).await?;
-    // The rotations are read again as the export reaches them, because it can take longer than a ledger stays current.
-    let mut next = Some(trail.name().to_owned());
-    while let Some(ledger) = next {
-        let status = Box::pin(exporter.ledger(&ledger)).await.map_err(|error| match error {
-            ExportError::Withheld { .. } => unproven(&ledger, error),
-            error => error,
-        })?;
-        next = exporter.coverage.next(status);
-    }
-    exporter.rows.flush()?;
-    exporter.proof.flush()?;
-    exporter.coverage.finish().ok_or_else(|| unproven(trail.name(), "the range ends before it begins"))
+    Box::pin(export_streams(trail, &Streams::all(), times, format, files, progress)).await
 }
 
-struct Exporter<'a, R, P, F> {
-    client: &'a Client,
+/// Like [`export_trail`], for the puts and deletes of some streams. `docs/ranges.md` lists what the proof discloses of other keys.
+///
+/// # Errors
+/// As [`export`].
+pub async fn export_streams(
+    trail: &Trail,
+    streams: &Streams,
     times: Range<Micros>,
     format: Format,
-    rows: R,
-    proof: P,
-    progress: F,
+    (rows, proof): (impl Write, impl Write),
+    progress: impl FnMut(u64, u64),
+) -> Result<Summary, ExportError> {
+    let mut trail = trail.clone();
+    let rotations = Box::pin(Rotations::of_only_ledger(&trail)).await?;
+    if rotations.as_ref().is_some_and(Rotations::is_rotated) {
+        // Unless one ledger was asked for, the trail was opened before this rotation.
+        Box::pin(trail.refresh()).await?;
+    }
+    let stand_ins = Box::pin(StandIns::read(&trail)).await?;
+    let mut output = Output { times, streams, format, rows, proof, progress };
+    let is_single = !trail.is_rotated();
+    let summary = if is_single && !stand_ins.has_any_in(trail.name()) {
+        Box::pin(export_first(&mut output, trail.current(), rotations)).await?
+    } else {
+        let coverage = Coverage::new(trail.name(), is_single, output.times.clone());
+        let exporter =
+            Exporter { client: trail.client(), output: &mut output, stand_ins, is_single, coverage };
+        Box::pin(exporter.ledgers(&trail)).await?
+    };
+    output.rows.flush()?;
+    output.proof.flush()?;
+    Ok(summary)
+}
+
+struct Exporter<'a, 'o, R, P, F> {
+    client: &'a Client,
+    output: &'a mut Output<'o, R, P, F>,
     stand_ins: StandIns,
     is_single: bool,
     coverage: Coverage,
 }
 
-impl<R: Write, P: Write, F: FnMut(u64, u64)> Exporter<'_, R, P, F> {
-    async fn begin(&mut self, trail: &Trail) -> Result<(), ExportError> {
-        let until = Some(self.times.end).filter(|until| until.get() < u64::MAX);
+impl<R: Write, P: Write, F: FnMut(u64, u64)> Exporter<'_, '_, R, P, F> {
+    async fn ledgers(mut self, trail: &Trail) -> Result<Summary, ExportError> {
         let first = name_of(trail.name())?;
-        self.record(&Record::TrailFormat)?;
-        self.record(&Record::Range { since: self.times.start, until })?;
-        self.record(&if self.is_single { Record::Single(first) } else { Record::Trail(first) })?;
-        self.log_key(trail.control().name()).await
+        let header = Header {
+            since: self.output.times.start,
+            until: Some(self.output.times.end).filter(|until| until.get() < u64::MAX),
+            streams: self.output.streams.clone(),
+            system: Some(system_key(self.client).await?),
+            subject: if self.is_single { Subject::Single(first) } else { Subject::Trail(first) },
+        };
+        self.output.begin(header)?;
+        self.log_key(trail.control().name()).await?;
+        // The rotations are read again as the export reaches them, because it can take longer than a ledger stays current.
+        let mut next = Some(trail.name().to_owned());
+        while let Some(ledger) = next {
+            let status = Box::pin(self.ledger(&ledger)).await.map_err(|error| match error {
+                ExportError::Withheld { .. } => unproven(&ledger, error),
+                error => error,
+            })?;
+            next = self.coverage.next(status);
+        }
+        self.coverage.finish().ok_or_else(|| unproven(trail.name(), "the range ends before it begins"))
     }
 
     /// Writes the lines from `ledger` to `end`.
@@ -108,45 +137,19 @@ impl<R: Write, P: Write, F: FnMut(u64, u64)> Exporter<'_, R, P, F> {
         Ok(status)
     }
 
-    /// Proves whether a ledger was rotated. The receipts are read as the verifier reads them.
     async fn status(&mut self, ledger: &LedgerName) -> Result<Status, ExportError> {
-        let registry = self.client.ledger(LedgerName::SYSTEM);
-        let refused = |error| unproven(ledger, error);
-        let mut freezes = Freezes::new(ledger);
-        let mut written = 0;
-        for _ in 0..FREEZE_READS {
-            for change in self.client.freeze_history(ledger.as_str()).await?.into_iter().skip(written) {
-                let receipt = registry.receipt_for(change.index).await?;
-                let signers = Signers::new(&*registry.policy().await?);
-                let rotated = System::new(&signers)
-                    .and_then(|system| freezes.add(&system, &receipt))
-                    .map_err(refused)?;
-                self.record(&Proves::Freeze.by(receipt))?;
-                written += 1;
-                if let Some(status) = rotated {
-                    return Ok(status);
-                }
-            }
-            let receipt = registry.state_receipt(frozen_key(ledger)).await?;
-            let signers = Signers::new(&*registry.policy().await?);
-            if let Some(status) =
-                System::new(&signers).and_then(|system| freezes.close(&system, &receipt)).map_err(refused)?
-            {
-                self.record(&Proves::Current.by(receipt))?;
-                return Ok(status);
-            }
-        }
-        Err(unproven(ledger, "its freeze record keeps changing"))
+        let Rotations { status, records } = Rotations::read(self.client, ledger).await?;
+        records.iter().try_for_each(|record| self.record(record))?;
+        Ok(status)
     }
 
     async fn section(&mut self, name: &LedgerName, status: &Status) -> Result<(), ExportError> {
-        let ledger = self.client.ledger(name.as_str());
+        let ledger = self.client.ledger(name.as_str()).single_ledger();
         self.log_key(ledger.name()).await?;
         self.stand_ins.update().await?;
-        let bounds = Box::pin(bounds(&ledger, &self.times)).await?;
-        let Self { format, rows, proof, times, stand_ins, progress, .. } = self;
-        let begin = |bounds| Writer::section(*format, (rows, proof), ledger.name(), times.clone(), bounds);
-        let summary = Box::pin(leaves(&ledger, bounds, Some(stand_ins), begin, progress)).await?;
+        let bounds = Box::pin(bounds(&ledger, &self.output.times)).await?;
+        let stand_ins = status.has_stand_ins().then_some(&mut self.stand_ins);
+        let summary = Box::pin(self.output.section(&ledger, ledger.name(), bounds, stand_ins)).await?;
 
         let mut is_dropped = false;
         let mut is_linked = false;
@@ -177,7 +180,7 @@ impl<R: Write, P: Write, F: FnMut(u64, u64)> Exporter<'_, R, P, F> {
     }
 
     fn record(&mut self, record: &Record) -> Result<(), ExportError> {
-        Ok(writeln!(self.proof, "{record}")?)
+        self.output.record(record)
     }
 }
 
@@ -199,12 +202,4 @@ async fn link_to(
         }
     }
     Ok(None)
-}
-
-fn name_of(ledger: &str) -> Result<LedgerName, ExportError> {
-    LedgerName::new(ledger).map_err(|error| unproven(ledger, error))
-}
-
-fn unproven(ledger: impl Display, problem: impl Display) -> ExportError {
-    ExportError::Unproven { ledger: ledger.to_string(), problem: problem.to_string() }
 }

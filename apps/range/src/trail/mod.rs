@@ -5,8 +5,12 @@
 
 mod coverage;
 mod export;
+mod first_ledger;
 mod records;
+mod rotations;
+mod system;
 mod verify;
 
-pub use export::export_trail;
-pub(crate) use verify::verify;
+pub use export::{export, export_streams, export_trail};
+pub(crate) use system::system_signers;
+pub(crate) use verify::{verify, verify_ledger};

@@ -8,24 +8,49 @@ use quorate_core::position::Micros;
 use quorate_core::receipt::Receipt;
 use quorate_trail::offline::{ProofError, System, transaction_of};
 use quorate_trail::{Link, names};
-use quorate_verifier::{ReceiptRefusal, Signers};
+use quorate_verifier::{ReceiptRefusal, Signers, cluster_of};
 
 use super::coverage::{Coverage, Status};
 use super::records::{Freezes, check_drop};
 use crate::error::VerifyError;
 use crate::proof_file::{Proves, Record, Records};
+use crate::scope::Scope;
 use crate::section::{self, Expected, Files};
 use crate::summary::Summary;
 
 const MISSING: &str = "its part of the range is missing";
 
-/// Verifies all lines after `range`.
-pub(crate) fn verify(files: &mut Files<'_>, signers: &Signers) -> Result<Summary, VerifyError> {
-    let (first, is_single) = match files.proof.read()? {
-        Record::Trail(first) if names::check(first.as_str()).is_ok() => (first, false),
-        Record::Single(ledger) => (ledger, true),
-        _ => return Err(files.proof.problem("expected the name of the trail")),
+/// Verifies all lines after `ledger` in the range of one ledger. The policy must list that ledger.
+pub(crate) fn verify_ledger(
+    files: &mut Files<'_>,
+    (signers, of_system): (&Signers, &Signers),
+    ledger: &LedgerName,
+    scope: &Scope,
+) -> Result<Summary, VerifyError> {
+    let system = System::new(of_system).map_err(|_| VerifyError::NoSystem(ledger.to_string()))?;
+    let current_until = match status(&mut files.proof, &system, ledger)? {
+        _ if !scope.means_trail(ledger.as_str()) => Micros::new(u64::MAX),
+        Status::Current { until } => until,
+        _ => return Err(VerifyError::FirstLedgerAlone(ledger.to_string())),
     };
+    let mut summary = section::verify(files, Expected { signers, ledger: "", control: None })?;
+    let origin = &summary.checkpoint.checkpoint().origin;
+    if !cluster_of(signers.logs_only()).is_ok_and(|cluster| cluster.ledger(ledger).as_str() == origin) {
+        return Err(files
+            .proof
+            .problem(format_args!("the checkpoint is of {origin}, and not of the ledger {ledger}")));
+    }
+    summary.limit_idleness(current_until);
+    Ok(summary)
+}
+
+/// Verifies all lines after `trail` or `single`.
+pub(crate) fn verify(
+    files: &mut Files<'_>,
+    signers: &Signers,
+    first: &LedgerName,
+    is_single: bool,
+) -> Result<Summary, VerifyError> {
     let trail = names::split(first.as_str()).0;
     let system = System::new(signers).map_err(|_| VerifyError::NoSystem(trail.to_owned()))?;
     let control = names::control(trail);
@@ -61,7 +86,7 @@ impl Verifier<'_, '_> {
             }
             _ => return Err(proof.problem(MISSING)),
         };
-        let status = if self.is_single { Status::Single } else { self.status(&ledger)? };
+        let status = if self.is_single { Status::Single } else { status(proof, &self.system, &ledger)? };
         if self.coverage.needs_section(&status) {
             self.section(&ledger, &status)?;
         } else if !matches!(self.files.proof.read()?, Record::End) {
@@ -70,34 +95,10 @@ impl Verifier<'_, '_> {
         Ok(status)
     }
 
-    fn status(&mut self, ledger: &LedgerName) -> Result<Status, VerifyError> {
-        let mut freezes = Freezes::new(ledger);
-        loop {
-            let record = self.files.proof.read()?;
-            match record {
-                Record::Receipt(Proves::Freeze, receipt) => {
-                    let rotated =
-                        freezes.add(&self.system, &receipt).map_err(|error| self.refused(error, &receipt))?;
-                    if let Some(status) = rotated {
-                        return Ok(status);
-                    }
-                }
-                Record::Receipt(Proves::Current, receipt) => {
-                    let status = freezes
-                        .close(&self.system, &receipt)
-                        .map_err(|error| self.refused(error, &receipt))?;
-                    let problem =
-                        "a revision of its freeze record is missing, so later ledgers may be missing";
-                    return status.ok_or_else(|| self.files.proof.problem(problem));
-                }
-                _ => return Err(self.files.proof.problem("expected the proof of whether it was rotated")),
-            }
-        }
-    }
-
     fn section(&mut self, ledger: &LedgerName, status: &Status) -> Result<(), VerifyError> {
         let signers = log(&mut self.files.proof, &self.system, ledger.as_str())?;
-        let expected = Expected { signers: &signers, ledger: ledger.as_str(), control: Some(&self.control) };
+        let control = status.has_stand_ins().then_some(&self.control);
+        let expected = Expected { signers: &signers, ledger: ledger.as_str(), control };
         let summary = section::verify(self.files, expected).map_err(|error| match error {
             // These signers are those of one log, which `_system` has named, so the policy is not at fault.
             VerifyError::Policy(PolicyError::UnknownOrigin { origin, .. }) => {
@@ -165,6 +166,28 @@ impl Verifier<'_, '_> {
 
     fn refused(&self, error: ProofError, receipt: &Receipt) -> VerifyError {
         refused(&self.files.proof, self.signers, error, receipt)
+    }
+}
+
+/// Reads the receipts that show whether a ledger was rotated.
+fn status(proof: &mut Records<'_>, system: &System<'_>, ledger: &LedgerName) -> Result<Status, VerifyError> {
+    let mut freezes = Freezes::new(ledger);
+    loop {
+        let record = proof.read()?;
+        let refused = |error, receipt| refused(proof, system.signers(), error, receipt);
+        match &record {
+            Record::Receipt(Proves::Freeze, receipt) => {
+                if let Some(status) = freezes.add(system, receipt).map_err(|error| refused(error, receipt))? {
+                    return Ok(status);
+                }
+            }
+            Record::Receipt(Proves::Current, receipt) => {
+                let status = freezes.close(system, receipt).map_err(|error| refused(error, receipt))?;
+                let problem = "a revision of its freeze record is missing, so later ledgers may be missing";
+                return status.ok_or_else(|| proof.problem(problem));
+            }
+            _ => return Err(proof.problem("expected the proof of whether it was rotated")),
+        }
     }
 }
 

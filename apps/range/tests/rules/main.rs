@@ -3,6 +3,9 @@
 #![expect(clippy::disallowed_methods, reason = "tests write arbitrary keys")]
 
 mod bounds;
+mod first_ledger;
 mod rows;
+mod streams;
 mod support;
+mod trail_support;
 mod trails;

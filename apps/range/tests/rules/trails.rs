@@ -1,155 +1,11 @@
 //! Ranges of a trail, with a planted fault for each way of leaving something out.
 
-use std::ops::Range;
-use std::time::Duration;
-
-use quorate_client::{Client, Ledger, LogIndex, Micros, Policy, PutOptions, Revision, Transaction};
-use quorate_memory::MemoryCluster;
-use quorate_range::{End, ExportError, Format, Summary, VerifyError, export, export_trail, verify};
+use quorate_client::Transaction;
+use quorate_range::{End, ExportError, Format};
 use quorate_trail::{EventRef, Trail, complete_rotations};
 
 use crate::support::END_OF_TIME;
-
-const MONTHS: [&str; 3] = ["audit", "audit.trail.000002", "audit.trail.000003"];
-const START: Micros = Micros::new(0);
-
-struct Sample {
-    cluster: MemoryCluster,
-    client: Client,
-}
-
-#[derive(Clone)]
-struct Files {
-    rows: String,
-    proof: String,
-}
-
-impl Sample {
-    fn starting_ago(seconds: u64) -> Self {
-        let cluster = MemoryCluster::starting_ago(Duration::from_secs(seconds));
-        cluster.create_ledger("audit");
-        Self { client: cluster.client(), cluster }
-    }
-
-    /// Three ledgers of an hour ago, with the values `LEDGER/a` and `LEDGER/b` each. Also returns the six writes.
-    async fn three_months() -> (Self, Vec<(LogIndex, Micros)>) {
-        let sample = Self::starting_ago(3_600);
-        let mut writes = Vec::new();
-        for month in MONTHS {
-            writes.push(sample.put(month, "a").await);
-            writes.push(sample.put(month, "b").await);
-            if month != MONTHS[2] {
-                sample.rotate(month).await;
-            }
-        }
-        (sample, writes)
-    }
-
-    fn ledger(&self, name: &str) -> Ledger {
-        self.client.ledger(name)
-    }
-
-    async fn put(&self, ledger: &str, key: &str) -> (LogIndex, Micros) {
-        self.cluster.advance(Duration::from_secs(1));
-        let put = Transaction::new().put(key.to_owned(), format!("{ledger}/{key}"));
-        let committed = self.ledger(ledger).commit(put).await.unwrap();
-        self.cluster.advance(Duration::from_secs(1));
-        (committed.index, committed.time)
-    }
-
-    async fn trail(&self, name: &str) -> Trail {
-        Trail::open(&self.ledger(name)).await.unwrap()
-    }
-
-    async fn rotate(&self, current: &str) {
-        self.cluster.cut_over(current);
-        complete_rotations(&self.trail(quorate_trail::names::split(current).0).await).await.unwrap();
-    }
-
-    /// Writes the stand-in of the only put of a transaction, and returns its key.
-    async fn put_stand_in(&self, ledger: &str, index: LogIndex) -> Vec<u8> {
-        let transaction = self.ledger(ledger).transaction(index).await.unwrap();
-        let key = EventRef::of(ledger, index, &transaction.operations[0]).stand_in();
-        let put = Transaction::new().put_reserved(key.clone(), "", PutOptions::new());
-        self.ledger("audit.trail").commit(put).await.unwrap();
-        key.as_ref().to_vec()
-    }
-
-    async fn erase(&self, ledger: &str, key: impl Into<Vec<u8>>) -> LogIndex {
-        self.ledger(ledger).commit(Transaction::new().erase(key.into(), Revision::FIRST)).await.unwrap().index
-    }
-
-    async fn export(&self, name: &str, times: Range<Micros>) -> (Files, Summary) {
-        self.export_as(&self.trail(name).await, times, Format::Csv).await.unwrap()
-    }
-
-    /// Also checks that the exporter claims exactly what the verifier finds.
-    async fn export_as(
-        &self,
-        trail: &Trail,
-        times: Range<Micros>,
-        format: Format,
-    ) -> Result<(Files, Summary), ExportError> {
-        let mut rows = Vec::new();
-        let mut proof = Vec::new();
-        let stated = Box::pin(export_trail(trail, times, format, (&mut rows, &mut proof), |_, _| {})).await?;
-        let files =
-            Files { rows: String::from_utf8(rows).unwrap(), proof: String::from_utf8(proof).unwrap() };
-        let policy = match stated.trail {
-            Some(_) => self.cluster.policy(),
-            None => Policy::clone(&trail.current().policy().await.unwrap()),
-        };
-        let summary = verify(&policy, files.rows.as_bytes(), files.proof.as_bytes()).unwrap();
-        let claims = |it: &Summary| {
-            format!("{:?}", (it.complete_until, it.end, it.transactions, it.rows, it.erased, &it.trail))
-        };
-        assert_eq!(claims(&stated), claims(&summary));
-        Ok((files, summary))
-    }
-
-    fn verify(&self, files: &Files) -> Result<Summary, VerifyError> {
-        verify(&self.cluster.policy(), files.rows.as_bytes(), files.proof.as_bytes())
-    }
-
-    #[track_caller]
-    fn assert_refused(&self, files: &Files, ledger: &str, reason: &str) {
-        let error = self.verify(files).map(|summary| summary.rows).unwrap_err().to_string();
-        assert!(error.contains(&format!("ledger {ledger}: ")) && error.contains(reason), "{error}");
-    }
-}
-
-impl Files {
-    /// The lines about a ledger, from the first that begins with `from` to the next that begins with `to`.
-    fn lines(&self, ledger: &str, from: &str, to: &str) -> &str {
-        let rest = &self.proof[self.proof.find(&format!("\nledger {ledger}\n")).unwrap()..];
-        let rest = &rest[rest.find(&format!("\n{from}")).unwrap()..];
-        let last = rest.find(&format!("\n{to}")).unwrap() + 1;
-        &rest[..last + rest[last..].find('\n').unwrap()]
-    }
-
-    fn line(&self, ledger: &str, word: &str) -> &str {
-        self.lines(ledger, word, word)
-    }
-
-    fn month(&self, ledger: &str) -> &str {
-        self.lines(ledger, "ledger", "end")
-    }
-
-    fn replacing(&self, old: &str, new: &str) -> Self {
-        assert!(self.proof.contains(old) && old != new);
-        Self { rows: self.rows.clone(), proof: self.proof.replacen(old, new, 1) }
-    }
-
-    fn without_rows(&self, text: &str) -> Self {
-        assert!(self.rows.contains(text));
-        let rows = self.rows.split_inclusive('\n').filter(|row| !row.contains(text)).collect();
-        Self { rows, proof: self.proof.clone() }
-    }
-
-    fn without_rows_of(&self, ledger: &str) -> Self {
-        self.without_rows(&format!(",{ledger}\r\n"))
-    }
-}
+use crate::trail_support::{Files, MONTHS, START, Sample, single_ledger};
 
 #[tokio::test]
 async fn a_range_has_the_ledgers_that_were_current_during_it() {
@@ -167,31 +23,11 @@ async fn a_range_has_the_ledgers_that_were_current_during_it() {
     ] {
         let (_, summary) = sample.export("audit", times.clone()).await;
         assert_eq!((summary.rows, summary.end), (rows, end), "{times:?}");
-        assert!(!summary.may_omit_later_ledgers());
         assert_eq!(summary.trail.unwrap().ledgers, ledgers);
     }
     let trail = sample.trail("audit").await;
     let (files, _) = sample.export_as(&trail, time(2)..time(3), Format::JsonLines).await.unwrap();
     assert!(files.rows.ends_with(",\"ledger\":\"audit.trail.000002\"}\n"), "{}", files.rows);
-
-    let policy = sample.ledger("audit").policy().await.unwrap();
-    assert!(matches!(
-        verify(&policy, files.rows.as_bytes(), files.proof.as_bytes()),
-        Err(VerifyError::NoSystem(_))
-    ));
-}
-
-#[tokio::test]
-async fn a_ledger_that_was_never_rotated_keeps_the_first_format() {
-    let sample = Sample::starting_ago(3_600);
-    let until = sample.put("audit", "a").await.1.next().unwrap();
-    let (files, summary) = sample.export("audit", START..until).await;
-    let mut rows = Vec::new();
-    export(&sample.ledger("audit"), START..until, Format::Csv, (&mut rows, Vec::new()), |_, _| {})
-        .await
-        .unwrap();
-    assert!(files.proof.starts_with("quorate-range/1\n") && files.rows.as_bytes() == rows);
-    assert!(summary.trail.is_none() && summary.may_omit_later_ledgers());
 }
 
 #[tokio::test]
@@ -323,8 +159,26 @@ async fn values_are_left_out_exactly_if_their_erasure_is_proven() {
     }
 
     let single = Trail::single(&sample.ledger(MONTHS[0]));
-    let (files, summary) = sample.export_as(&single, START..END_OF_TIME, Format::Csv).await.unwrap();
+    let (files, summary) =
+        sample.export_scope(&single, &single_ledger(), START..END_OF_TIME, Format::Csv).await.unwrap();
     assert!(!files.rows.contains("audit/a") && summary.trail.unwrap().is_single_ledger);
+    sample.verify(&files).map(drop).unwrap_err();
+}
+
+/// The stand-in is genuine, and the section is presented with a receipt from before the rotation.
+#[tokio::test]
+async fn a_stand_in_erases_nothing_in_the_current_ledger() {
+    let sample = Sample::starting_ago(0);
+    sample.rotate(MONTHS[0]).await;
+    let (index, time) = sample.put(MONTHS[1], "a").await;
+    let times = time..sample.put(MONTHS[1], "b").await.1;
+    let (current, _) = sample.export("audit", times.clone()).await;
+    sample.rotate(MONTHS[1]).await;
+    sample.erase("audit.trail", sample.put_stand_in(MONTHS[1], index).await).await;
+    let (files, summary) = sample.export("audit", times).await;
+    assert_eq!(summary.erased, 1);
+    let files = files.replacing(files.line(MONTHS[1], "freeze"), current.line(MONTHS[1], "current"));
+    sample.assert_refused(&files, MONTHS[1], "the erasure is in another ledger");
 }
 
 #[tokio::test]

@@ -9,7 +9,7 @@ use crate::error::CliError;
 use crate::session::Session;
 
 /// The cosigners of `rules`, for the trail's first ledger and for `_system`, which has the keys of the later ones. Once the trail has been
-/// rotated, the policy lists its control ledger too, which makes `verify --range` refuse a range of the first ledger alone.
+/// rotated, the policy lists its control ledger too, which makes `verify --range` refuse a proof that ignores rotations.
 pub(super) async fn policy(session: &Session, rules: &Policy) -> Result<Policy, CliError> {
     let name = names::split(session.ledger.name()).0;
     names::check(name)?;
@@ -17,11 +17,6 @@ pub(super) async fn policy(session: &Session, rules: &Policy) -> Result<Policy, 
     let mut ledgers = vec![name.to_owned(), LedgerName::SYSTEM.to_owned()];
     if trail.is_rotated() {
         ledgers.push(names::control(name));
-    } else {
-        session.output.warn(&format!(
-            "{name} was never rotated, so this policy also accepts a range of that ledger alone; export the policy again after the \
-             first rotation"
-        ));
     }
     let mut keys = Vec::new();
     for ledger in ledgers {

@@ -3,16 +3,15 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use quorate_client::Micros;
+use quorate_client::{EventStream, Micros};
 use quorate_context::membership::Found;
-use quorate_core::name::Origin;
-use quorate_range::{End, Summary, VerifyError};
-use quorate_trail::names;
+use quorate_range::{Scope, Summary, VerifyError};
 
 use crate::args::{Global, parse_since, parse_until};
+use crate::commands::export::streams;
 use crate::error::{CliError, Exit};
 use crate::membership::{explain, unknown_signers};
-use crate::output::range::{Document, proof_beside};
+use crate::output::range::{Document, PROVE_ROTATION, proof_beside};
 use crate::output::time::rfc3339;
 
 #[derive(Debug, clap::Args)]
@@ -34,8 +33,11 @@ pub(super) struct Args {
     #[arg(long, value_name = "TIME", value_parser = parse_until, requires = "range")]
     until: Option<Micros>,
 
-    /// Require a range of the ledger alone, and not of its trail
-    #[arg(long, requires = "range")]
+    /// Require a range that is limited to exactly these streams; can be repeated. Without it, the range must have all keys
+    #[arg(long = "stream", value_name = "NAME", value_parser = EventStream::new, requires = "range")]
+    streams: Vec<EventStream>,
+
+    #[arg(from_global)]
     single_ledger: bool,
 }
 
@@ -53,39 +55,25 @@ pub(super) fn run(
     proof: &Path,
     found: &Found,
 ) -> Result<Exit, CliError> {
-    let summary = verify(rows, proof, found)?;
-    let origin = Origin::parse(&summary.checkpoint.checkpoint().origin).map_err(CliError::other)?;
-    let ledger = origin.ledger().as_str();
-    // A later ledger's name always means that ledger alone.
-    let means_trail = !args.single_ledger && names::check(ledger).is_ok();
-    if means_trail && lacks_its_trail(found, &origin, &summary) {
-        return Err(CliError::unverified(
-            format!(
-                "{} is genuine, but it is a range of the ledger {ledger} alone, so the later ledgers of the trail {ledger} are missing",
-                rows.display()
-            ),
-            "ask for an export of the whole trail, or add --single-ledger if you need only this ledger",
-        ));
-    }
-    if let Some(difference) =
-        other_ledger(global, args, ledger, &summary)?.or_else(|| other_times(args, &summary))
-    {
+    let scope = Scope {
+        ledger: global.ledger.is_some().then(|| global.ledger_name()).transpose()?,
+        single_ledger: args.single_ledger,
+        streams: streams(&args.streams)?,
+    };
+    let summary = verify(rows, proof, found, &scope)?;
+    if let Some(difference) = other_times(args, &summary) {
         let message = format!("{} is genuine, but {difference}", rows.display());
-        return Err(CliError::unverified(message, "ask for an export of the range that you need"));
+        let ends_early = args.until.is_some_and(|until| until > summary.complete_until);
+        let next = match summary.is_rotation_unknown && ends_early {
+            true => PROVE_ROTATION,
+            false => "ask for an export of the range that you need",
+        };
+        return Err(CliError::unverified(message, next));
     }
     let output = global.output();
     output.result("range", &Document::of(rows, proof, &summary), |document| {
         document.table("verified", &summary) + &explain(found.signers(), summary.checkpoint.note())
     })?;
-    if means_trail
-        && summary.may_omit_later_ledgers()
-        && (args.until.is_some() || summary.end == End::Cosignatures)
-    {
-        output.warn(&format!(
-            "this proves the range of the ledger {ledger} alone, which was idle at its end; if {ledger} is a trail that was rotated, \
-             later ledgers may be missing, and the policy from `quorate policy export --ledger {ledger} --trail` refuses this export"
-        ));
-    }
     if args.since.is_none() || args.until.is_none() {
         output
             .hint("check that this is the range that you asked for, or require it with --since and --until");
@@ -93,45 +81,17 @@ pub(super) fn run(
     Ok(Exit::Done)
 }
 
-fn verify(rows: &Path, proof: &Path, found: &Found) -> Result<Summary, CliError> {
+fn verify(rows: &Path, proof: &Path, found: &Found, scope: &Scope) -> Result<Summary, CliError> {
     let open = |path: &Path| File::open(path).map_err(CliError::io("read", path));
-    let verified = quorate_range::verify_with(found.signers(), open(rows)?, open(proof)?);
+    let verified = quorate_range::verify_scope(found.signers(), scope, open(rows)?, open(proof)?);
     // A pipe cannot be read a second time.
     if matches!(verified, Err(VerifyError::Policy(_))) && rows.is_file() && proof.is_file() {
-        let notes = quorate_range::checkpoints(open(proof)?).map_err(CliError::in_range(rows, proof))?;
-        if let Some(unknown) = notes.iter().find_map(|note| found.signers().unknown(note)) {
-            // An altered range is reported as such, whoever signed it.
-            quorate_range::verify(found.signers().logs_only(), open(rows)?, open(proof)?)
-                .map_err(CliError::in_range(rows, proof))?;
+        let unknown = quorate_range::unknown_signers(found.signers(), scope, open(rows)?, open(proof)?);
+        if let Some(unknown) = unknown.map_err(CliError::in_range(rows, proof))? {
             return Err(unknown_signers(found, proof.display(), &unknown));
         }
     }
     verified.map_err(CliError::in_range(rows, proof))
-}
-
-/// Whether the range is of one ledger, although the proof or the policy shows that the ledger's trail was rotated.
-///
-/// The proof of one ledger cannot say that, so an exporter could offer it in place of the trail's. The auditor's policy can say it, by
-/// listing the control ledger.
-fn lacks_its_trail(found: &Found, origin: &Origin, summary: &Summary) -> bool {
-    match &summary.trail {
-        Some(trail) => trail.is_single_ledger,
-        None => found.signers().logs_only().log(&names::control(origin.as_str())).is_some(),
-    }
-}
-
-/// How the range is of other ledgers than the command line requires. `ledger` is that of its checkpoint.
-fn other_ledger(
-    global: &Global,
-    args: &Args,
-    ledger: &str,
-    summary: &Summary,
-) -> Result<Option<String>, CliError> {
-    let trail = summary.trail.as_ref().filter(|trail| !trail.is_single_ledger);
-    let (kind, name) = trail.map_or(("ledger", ledger), |trail| ("trail", &trail.name));
-    let is_other = global.ledger.is_some() && global.ledger_name()?.as_str() != name;
-    Ok((is_other || (args.single_ledger && trail.is_some()))
-        .then(|| format!("it is a range of the {kind} {name}")))
 }
 
 /// How the range falls short of the times that the command line requires.
