@@ -5,6 +5,7 @@ use quorate_core::hash::{Hash, sha256};
 use quorate_core::position::{LogIndex, Revision};
 
 use super::advisory::AdvisoryRange;
+use super::history::AFTER_ROTATION;
 use super::judge::Withdrawal;
 use super::ranges::{Cover, RangeMatch};
 use super::record_state::{RecordState, Removal};
@@ -180,6 +181,9 @@ fn absence(verdict: Verdict, removal: Option<Removal>) -> String {
         None => "no record of it".to_owned(),
         Some(Removal::Deleted) => format!("its record is deleted{lasting}"),
         Some(Removal::Expired) => format!("its record has expired{lasting}"),
+        Some(Removal::Erased { at: AFTER_ROTATION }) => {
+            "its record was erased after the ledger was rotated, and may have been an untrust".to_owned()
+        }
         Some(Removal::Erased { at }) => {
             format!("its record was erased by transaction {at}, and may have been an untrust")
         }

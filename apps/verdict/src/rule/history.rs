@@ -41,6 +41,14 @@ pub enum Content {
     Delete,
 }
 
+/// An erasure through a trail follows every transaction of the rotated ledger, whatever its log index in the control ledger.
+pub(super) const AFTER_ROTATION: LogIndex = LogIndex::new(u64::MAX);
+
+impl Content {
+    /// It set a value that was erased after its ledger was rotated.
+    pub const ERASED_IN_TRAIL: Self = Self::Erased { at: AFTER_ROTATION };
+}
+
 impl Write {
     /// The value that it set, unless that is erased.
     pub const fn value(&self) -> Option<&Bytes> {
