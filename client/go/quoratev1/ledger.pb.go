@@ -2094,7 +2094,7 @@ type HistoryResponse struct {
 	SupersededBy *Transaction `protobuf:"bytes,3,opt,name=superseded_by,json=supersededBy,proto3" json:"superseded_by,omitempty"`
 	// The transactions, each with its operation on this key. Consecutive revisions differ by exactly 1.
 	Writes []*Transaction `protobuf:"bytes,4,rep,name=writes,proto3" json:"writes,omitempty"`
-	// For each erased value in `writes`, the transaction that erased it.
+	// For each erased value in `writes`, the transaction that erased it, unless the control ledger of a trail records that.
 	Erasures []*Transaction `protobuf:"bytes,5,rep,name=erasures,proto3" json:"erasures,omitempty"`
 	// Token for the next page. Empty on the last page.
 	NextPageToken []byte `protobuf:"bytes,6,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`

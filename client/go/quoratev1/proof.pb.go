@@ -714,7 +714,8 @@ type Item struct {
 	Operation []byte `protobuf:"bytes,3,opt,name=operation,proto3" json:"operation,omitempty"`
 	// The data that was written. Absent for a delete, and for an expired or erased value.
 	Content *Content `protobuf:"bytes,4,opt,name=content,proto3" json:"content,omitempty"`
-	// The transaction that erased the value.
+	// The transaction that erased the value. Absent if the value is in a rotated ledger, and the control ledger of its
+	// trail records the erasure (docs/formats.md, section 9).
 	ErasedBy *Transaction `protobuf:"bytes,5,opt,name=erased_by,json=erasedBy,proto3" json:"erased_by,omitempty"`
 	// In a read as of index N with proofs, the transaction that contains the write. Its index is at most N.
 	Written *Transaction `protobuf:"bytes,6,opt,name=written,proto3" json:"written,omitempty"`
