@@ -98,7 +98,7 @@ impl Search<'_> {
         {
             return Ok(Some((Place::Within(index, file.into()), self.doubt_about_name(index))));
         }
-        let previous = listing.find(self.position.previous)?;
+        let previous = self.previous()?;
         let mut matches = self.matches(previous)?;
         if matches.iter().all(|(index, _)| Some(*index) == listing.live)
             && let Some(other) = self.matching_other(matches.is_empty())?
@@ -119,6 +119,17 @@ impl Search<'_> {
         let newest = matches.into_iter().next().filter(|_| matches!(doubt, Some(Doubt::Undecided(_))));
         let (index, file) = newest.unwrap_or((index, file));
         Ok(Some((Place::Within(index, file.into()), doubt)))
+    }
+
+    /// The index of the file before the position's, to which late lines may have been added.
+    fn previous(&self) -> Result<Option<usize>, Error> {
+        // One that was created later is a copy, and one that follows the position's file was emptied and used again.
+        let grown =
+            self.position.previous.filter(|it| it.created_ns <= self.position.created_ns).and_then(|stamp| {
+                let mut earlier = self.listing.rotated().iter().take_while(|entry| !self.is_own(entry));
+                earlier.position(|entry| entry.is_certainly(&stamp) && entry.size > stamp.length)
+            });
+        Ok(self.listing.find(self.position.previous)?.or(grown))
     }
 
     /// The files that can be the position's and have its content, newest first.
@@ -196,7 +207,13 @@ impl Search<'_> {
             }
             let length = Some(file.short_length()?);
             let may_be_previous = previous.is_none() && position.previous.map(|it| it.length) == length;
-            if may_be_previous && other >= index && !is_only {
+            // The previous file is not recognised once it has got late lines and was compressed. If all lines have one length, it matches.
+            let has_grown = |it: Stamp| Some(it.length) < length && [0, file.name.date()].contains(&it.date);
+            let may_have_grown = previous.is_none()
+                && !is_distinctive
+                && !self.is_own(entry)
+                && position.previous.is_some_and(has_grown);
+            if !is_only && ((may_be_previous && other >= index) || (may_have_grown && other == index)) {
                 return Ok(Some(undecided(
                     entry,
                     "and a later file both match the lines that were appended last",
@@ -236,8 +253,13 @@ impl Search<'_> {
     /// No file has the position's content.
     fn lost(&self) -> Result<Located, Error> {
         let (listing, position) = (self.listing, self.position);
-        let first = listing.find(position.previous)?.map_or(0, |index| index + 1);
+        let first = self.previous()?.map_or(0, |index| index + 1);
         let unread = first.max(listing.after_time(position.modified_ns));
+        // Rotation would have removed an older file first. A later one seems older if the position's file got late lines.
+        if first == 0 && unread > 0 && matches!(self.evidence, Evidence::Open { is_truncated: false, .. }) {
+            let problem = "may be older or newer than the file that was read last, which is gone";
+            return Ok((Place::Before(unread), Some(undecided(&listing.files[unread - 1], problem))));
+        }
         let Evidence::Open { file, is_truncated: true } = self.evidence else {
             return Ok((Place::Before(unread), Some(Doubt::Gone)));
         };

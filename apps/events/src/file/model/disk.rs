@@ -16,6 +16,8 @@ pub(super) struct Disk {
     pub(super) rotator: Rotator,
     /// The program opens its log at the first write.
     log: Result<File, PathBuf>,
+    /// The file that the program wrote before it opened the log again, until that is copied, compressed or rotated further.
+    pub(super) old_log: Option<File>,
     /// The modification time of the log file when the last rotation began.
     started: SystemTime,
     clock: File,
@@ -29,8 +31,15 @@ impl Disk {
         fs::create_dir_all(root.path().join("logs/old")).unwrap();
         let rotator = Rotator::new(mode, &root.path().join("logs"));
         let clock = File::create(root.path().join("clock")).unwrap();
-        let mut disk =
-            Self { log: Err(rotator.live()), root, rotator, started: UNIX_EPOCH, clock, is_slow: false };
+        let mut disk = Self {
+            log: Err(rotator.live()),
+            old_log: None,
+            root,
+            rotator,
+            started: UNIX_EPOCH,
+            clock,
+            is_slow: false,
+        };
         disk.apply(&Operation::Create(disk.rotator.live()));
         disk.apply(&Operation::Link(disk.rotator.live()));
         disk
@@ -57,7 +66,15 @@ impl Disk {
         self.tick();
     }
 
+    pub(super) fn write_late(&mut self, text: &str) {
+        self.old_log.as_ref().unwrap().write_all(text.as_bytes()).unwrap();
+        self.tick();
+    }
+
     pub(super) fn apply(&mut self, operation: &Operation) {
+        if matches!(operation, Operation::Start(_) | Operation::Copy { .. } | Operation::Gzip { .. }) {
+            self.old_log = None;
+        }
         let part = |bytes: &[u8], is_complete: bool| {
             bytes[..if is_complete { bytes.len() } else { bytes.len() / 2 }].to_vec()
         };
@@ -83,7 +100,9 @@ impl Disk {
             }
             Operation::Truncate => drop(File::create(self.rotator.live()).unwrap()),
             Operation::Remove(path) | Operation::Discard(path, _) => fs::remove_file(path).unwrap(),
-            Operation::Reopen(path) => self.log = Err(path.clone()),
+            Operation::Reopen(path) => {
+                self.old_log = std::mem::replace(&mut self.log, Err(path.clone())).ok()
+            }
             Operation::Link(target) => {
                 let new = self.root.path().join("new");
                 std::os::unix::fs::symlink(target.strip_prefix(self.root.path()).unwrap(), &new).unwrap();

@@ -3,12 +3,14 @@
 //!
 //! * The events are whole lines, each once and in order. If the rest of a line was destroyed, its start is appended and reported.
 //! * Each run of missing lines is reported.
+//! * Late lines in a renamed file arrive at most once and in order, and arrive wherever the manual promises it.
 //! * Nothing is reported unless evidence was destroyed, in one of the ways that `Run::is_excused` lists.
 //!
 //! `QUORATE_FOLLOWER_SEEDS=FROM..TO` selects the seeds. A failure prints its history.
 
 mod disk;
 mod logrotate;
+mod old_worker;
 mod rotator;
 mod store;
 
@@ -20,6 +22,7 @@ use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 
 use self::disk::Disk;
+use self::old_worker::OldWorker;
 use self::rotator::{Compress, Extension, Method, Mode, Operation};
 use self::store::{Fault, Store};
 use super::follower::{Follower, Step};
@@ -30,6 +33,7 @@ const SEEDS: u64 = 150;
 /// These once found a bug.
 const REGRESSIONS: &[u64] =
     &[258, 375, 793, 1_518, 1_587, 1_961, 4_575, 10_062, 10_739, 11_063, 14_877, 15_547, 19_551];
+const LATE_REGRESSIONS: &[u64] = &[34, 62, 709, 1_382];
 const ACTIONS: usize = 150;
 
 struct Run {
@@ -51,6 +55,9 @@ struct Run {
     /// The lines that were written between a copy and its truncation.
     doomed: BTreeSet<usize>,
     has_live_lines: bool,
+    old_worker: Option<OldWorker>,
+    /// How many times the program has opened its log again.
+    reloads: usize,
     since: SinceSettled,
     reports: usize,
     /// How many of the reports are about a line without an ending.
@@ -125,10 +132,16 @@ impl Run {
             unwritten: String::new(),
             doomed: BTreeSet::new(),
             has_live_lines: false,
+            old_worker: None,
+            reloads: 0,
             since: SinceSettled::default(),
             reports: 0,
             cuts: 0,
         }
+    }
+
+    fn with_old_worker(seed: u64, fault: Option<Fault>) -> Self {
+        Self { old_worker: Some(OldWorker::new(seed)), ..Self::new(seed, fault) }
     }
 
     fn run(&mut self) -> Result<(), String> {
@@ -142,6 +155,7 @@ impl Run {
             self.disk.rotator.rotate().iter().for_each(|operation| self.disk.apply(operation));
         }
         self.disk.write("");
+        self.disk.old_log = None;
         self.settle()?;
         let is_lazy = self.random.random_ratio(1, 2);
         for _ in 0..ACTIONS {
@@ -159,6 +173,7 @@ impl Run {
         if self.random.random_ratio(self.activity, 100) {
             self.write();
         }
+        self.write_late()?;
         match self.random.random_range(0..100) {
             0..45 if !self.operations.is_empty() => self.rotate(),
             0..12 => {
@@ -207,6 +222,21 @@ impl Run {
         self.since.has_doomed_lines |= is_doomed;
     }
 
+    fn write_late(&mut self) -> Result<(), String> {
+        let Some(worker) = self.old_worker.as_mut().filter(|_| self.disk.old_log.is_some()) else {
+            return Ok(());
+        };
+        if let Some(line) = worker.next_line(self.reloads) {
+            self.history.push(format!("write {line:?}"));
+            self.disk.write_late(&line);
+        }
+        if self.operations.is_empty() && worker.lingers() {
+            self.write();
+            self.settle()?;
+        }
+        Ok(())
+    }
+
     fn finish_line(&mut self) {
         if !self.unwritten.is_empty() {
             self.disk.write(&std::mem::take(&mut self.unwritten));
@@ -226,6 +256,7 @@ impl Run {
             }
             _ => {}
         }
+        self.reloads += usize::from(matches!(operation, Operation::Reopen(_)));
         self.since.has_rotated = true;
         self.history.push(format!("{operation:?}").replace(self.disk.directory().to_str().unwrap(), ""));
         self.disk.apply(&operation);
@@ -244,6 +275,7 @@ impl Run {
         }
         let follower = self.follower.get_or_insert_with(|| {
             let saved = self.store.load();
+            self.old_worker.iter_mut().for_each(OldWorker::follower_has_started);
             self.history
                 .push(format!("start from {:?}", saved.as_ref().map(|it| (it.position, it.events.last()))));
             self.since.was_blind |= saved.as_ref().is_some_and(|saved| {
@@ -317,6 +349,13 @@ impl Run {
         let rotator = &self.disk.rotator;
         let had_live_lines =
             self.has_live_lines && self.store.load().is_some_and(|it| it.position.finished.is_none());
+        // Late lines wait for the first line of the new file.
+        if let Some(worker) = &mut self.old_worker
+            && had_live_lines
+            && self.store.load().is_some_and(|it| it.position.end > 0)
+        {
+            worker.follower_has_settled(self.disk.old_log.as_ref().map(|_| self.reloads));
+        }
         let anchor = match rotator.mode.method {
             Method::Copy if had_live_lines => Some(usize::MAX),
             _ if had_live_lines => Some(rotator.number),
@@ -330,7 +369,8 @@ impl Run {
         let (mut next, mut gaps) = (0, Vec::new());
         let mut count_gap = |from, to| gaps.extend((from..to).find(|line| !self.doomed.contains(line)));
         let mut cuts = 0;
-        for event in &self.store.events {
+        self.old_worker.iter().try_for_each(|worker| worker.check(&self.store.events, self.reports > 0))?;
+        for event in self.store.events.iter().filter(|it| !it.starts_with(old_worker::PREFIX.as_bytes())) {
             let skipped = self.lines[next..].iter().position(|line| line.as_bytes().starts_with(event));
             cuts +=
                 usize::from(skipped.is_some_and(|skipped| self.lines[next + skipped].len() > event.len()));
@@ -351,16 +391,25 @@ impl Run {
 
 #[test]
 fn each_line_arrives_once_or_a_gap_is_reported() {
+    run_seeds(Run::new, REGRESSIONS);
+}
+
+#[test]
+fn late_lines_arrive_once_and_disturb_no_others() {
+    run_seeds(Run::with_old_worker, LATE_REGRESSIONS);
+}
+
+fn run_seeds(new: fn(u64, Option<Fault>) -> Run, regressions: &[u64]) {
     let seeds = std::env::var("QUORATE_FOLLOWER_SEEDS").map(|range| {
         let (from, to) = range.split_once("..").unwrap();
         Vec::from_iter(from.parse().unwrap()..to.parse().unwrap())
     });
     let is_slow = Run::new(0, None).disk.is_slow;
-    let usual = (0..if is_slow { SEEDS / 10 } else { SEEDS }).chain(REGRESSIONS.iter().copied());
+    let usual = (0..if is_slow { SEEDS / 10 } else { SEEDS }).chain(regressions.iter().copied());
     let mut failures = Vec::new();
     let (mut runs, mut silent_runs, mut lines) = (0, 0, 0);
     for seed in seeds.unwrap_or(usual.collect()) {
-        let mut run = Run::new(seed, None);
+        let mut run = new(seed, None);
         if let Err(problem) = run.run() {
             let history = if failures.is_empty() { run.history.join("\n") } else { String::new() };
             failures.push(format!("{history}\nseed {seed}: {problem} in {:?}", run.disk.rotator.mode));
@@ -383,6 +432,12 @@ fn planted_faults_are_found() {
         (Fault::WrongOffset, "false report"),
     ] {
         let mut problems = (0..200).filter_map(|seed| Run::new(seed, Some(fault)).run().err());
+        assert!(problems.any(|problem| problem.starts_with(finding)), "{fault:?}");
+    }
+    for (fault, finding) in
+        [(Fault::LostLateLines, "silent loss of"), (Fault::ForgottenLateLines, "repeated")]
+    {
+        let mut problems = (0..200).filter_map(|seed| Run::with_old_worker(seed, Some(fault)).run().err());
         assert!(problems.any(|problem| problem.starts_with(finding)), "{fault:?}");
     }
 }

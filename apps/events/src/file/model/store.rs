@@ -17,6 +17,10 @@ pub(super) enum Fault {
     LostEvents,
     /// A position is off by one byte.
     WrongOffset,
+    /// The position of late lines is stored without them.
+    LostLateLines,
+    /// Late lines are stored without their position.
+    ForgottenLateLines,
 }
 
 #[derive(Default)]
@@ -43,6 +47,11 @@ impl Store {
         }
         if self.fault == Some(Fault::WrongOffset) {
             position.end += 1;
+        }
+        match self.fault.filter(|_| position.is_late) {
+            Some(Fault::LostLateLines) => events.clear(),
+            Some(Fault::ForgottenLateLines) => return self.events.extend(events),
+            _ => {}
         }
         let committed =
             |event: &Bytes| Committed { length: event.len().try_into().unwrap(), value: Some(event.clone()) };
@@ -75,7 +84,8 @@ impl Store {
             {
                 break;
             }
-            (saved.position.start, saved.events) = (earlier.start, events.clone());
+            saved.position.start = earlier.start;
+            saved.events = if earlier.is_late { Vec::new() } else { events.clone() };
         }
         Some(saved)
     }
