@@ -44,6 +44,9 @@ type Entry struct {
 	ExpiresAt time.Time
 	// ErasedBy is the log index of the transaction that erased the value.
 	ErasedBy uint64
+	// ErasedInTrail reports that the value was erased after its ledger was rotated. ErasedBy is then a log index of the trail's
+	// control ledger.
+	ErasedInTrail bool
 	// Time is the commit time of the write. Only [Ledger.History] sets it.
 	Time time.Time
 }
@@ -63,7 +66,7 @@ func newEntry(key string, reading verify.Reading) Entry {
 	case reading.Expired:
 		entry.State = Expired
 	case reading.ErasedBy != 0:
-		entry.State = Erased
+		entry.State, entry.ErasedInTrail = Erased, reading.ErasedInTrail
 	default:
 		entry.State, entry.Value, entry.Mark = Present, write.Contents.Value, markOf(write.Contents)
 		entry.ContentType, entry.Attributes = decodeAttributes(write.Contents.Attributes)

@@ -21,13 +21,35 @@ const maxCachedNotes = 64
 // Ledger is one append-only ledger of a cluster. It is safe for concurrent use.
 //
 // Keys are strings of 1 to 1,024 arbitrary bytes.
+//
+// If its name is that of a trail (docs/trails.md), reads fail with [ErrRotated] within a second of the first rotation, because the
+// first ledger would prove that later writes do not exist.
 type Ledger struct {
+	*ledgerState
+	isSingle bool
+}
+
+// ledgerState is shared by all handles on a ledger.
+type ledgerState struct {
 	client *Client
 	name   string
+	// isAuxiliary marks the system ledger of the checks for rotations. They must add no requirement to a read, so it starts from the
+	// trust store without changing it, and needs no external witnesses.
+	isAuxiliary bool
 
 	preparing lock
 	certifier atomic.Pointer[certifier]
+	rotation  rotationChecks
+	// isRotated is set once the proof of an erasure has shown that.
+	isRotated atomic.Bool
 }
+
+func (c *Client) newLedger(name string) *Ledger {
+	return &Ledger{&ledgerState{client: c, name: name, preparing: newLock()}, !formats.IsTrailName(name)}
+}
+
+// SingleLedger returns a handle that means this one ledger, even if it is the first of a rotated trail.
+func (l *Ledger) SingleLedger() *Ledger { return &Ledger{l.ledgerState, true} }
 
 // certifier checks the checkpoints of a ledger under one membership.
 type certifier struct {
@@ -88,7 +110,11 @@ func (l *Ledger) prepare(ctx context.Context) (*certifier, error) {
 	if err := l.client.members.loadConvictions(members); err != nil {
 		return nil, err
 	}
-	c := &certifier{members: members, demand: members.Demand(), notes: map[string]func() (*formats.Checkpoint, error){}}
+	policy := members
+	if l.isAuxiliary && len(members.Demand().Witnesses) > 0 {
+		policy = members.OfReplicas()
+	}
+	c := &certifier{members: members, demand: policy.Demand(), notes: map[string]func() (*formats.Checkpoint, error){}}
 	if old != nil {
 		c.log, c.chain = old.log, old.chain
 	} else if c.log, err = l.logKey(ctx, members); err != nil {
@@ -96,7 +122,7 @@ func (l *Ledger) prepare(ctx context.Context) (*certifier, error) {
 	} else if c.chain, err = l.loadChain(c.log); err != nil {
 		return nil, err
 	}
-	c.policy = members.ForLog(c.log)
+	c.policy = policy.ForLog(c.log)
 	l.certifier.Store(c)
 	return c, nil
 }
@@ -128,11 +154,13 @@ func (l *Ledger) loadChain(log formats.Key) (*trust.Chain, error) {
 		membership := l.client.members.current.Load()
 		return slices.Concat(membership.Policy.ForLog(log).Keys(), membership.FormerKeys())
 	}
-	chain, err := trust.LoadChain(l.origin(), l.client.store, trust.Source{Keys: keys, Prove: l.consistencyProof})
+	store := l.client.store
+	store.ReadOnly = store.ReadOnly || l.isAuxiliary
+	chain, err := trust.LoadChain(l.origin(), store, trust.Source{Keys: keys, Prove: l.consistencyProof})
 	if err != nil {
 		return nil, err
 	}
-	if newest, _ := chain.Newest(); newest == nil && l.client.options.KnownOnly {
+	if newest, _ := chain.Newest(); newest == nil && l.client.options.KnownOnly && !l.isAuxiliary {
 		return nil, fmt.Errorf("%w: it has no checkpoint of %s, and only known ledgers are accepted", ErrTrustStore, l.origin())
 	}
 	return chain, nil

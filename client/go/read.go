@@ -106,7 +106,11 @@ func (l *Ledger) GetMany(ctx context.Context, keys []string, opts ...ReadOption)
 func readState[R response](ctx context.Context, l *Ledger, at *uint64, forVerdict bool, send sender[R]) (*session, R, *verify.Snapshot, error) {
 	ctx, cancel := l.client.withTimeout(ctx)
 	defer cancel()
-	s, got, err := exchange(ctx, l, new(routing.Call), send)
+	need := currentState
+	if forVerdict && at == nil {
+		need = stateForVerdict
+	}
+	s, got, err := checkedExchange(ctx, l, need, send)
 	if err != nil {
 		return nil, got, nil, err
 	}
@@ -124,13 +128,15 @@ func readState[R response](ctx context.Context, l *Ledger, at *uint64, forVerdic
 	case *at > snapshot.Index():
 		err = fmt.Errorf("its checkpoint does not cover log index %d", *at)
 	default:
-		snapshot, err = s.rewind(ctx, snapshot, *at)
-		return s, got, snapshot, err
+		if snapshot, err = s.rewind(ctx, snapshot, *at); err != nil {
+			return nil, got, nil, err
+		}
 	}
 	if err != nil {
 		return nil, got, nil, s.reject(err)
 	}
-	return s, got, snapshot, nil
+	erasures, err := s.trailErasures(ctx, verify.MissingValues(got))
+	return s, got, snapshot.WithTrailErasures(erasures), err
 }
 
 // rewind fetches the leaf at an earlier index, whose time decides what had expired then.

@@ -21,6 +21,10 @@ func (l *Ledger) StateReceipt(ctx context.Context, key string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if reading.ErasedInTrail {
+		control, _ := formats.ControlLedger(l.name)
+		return nil, invalid("the value of key %q was erased by transaction %d of %s; use the receipt of that transaction", key, reading.ErasedBy, control)
+	}
 	if reading.ErasedBy != 0 {
 		return nil, invalid("the value of key %q was erased by transaction %d; use the receipt of that transaction", key, reading.ErasedBy)
 	}

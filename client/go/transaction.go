@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/quorate/quorate/client/go/internal/formats"
-	"github.com/quorate/quorate/client/go/internal/routing"
 	"github.com/quorate/quorate/client/go/internal/verify"
 	pb "github.com/quorate/quorate/client/go/quoratev1"
 )
@@ -58,6 +57,9 @@ type Operation struct {
 	Attributes  []Attribute
 	// ErasedBy is the log index of the transaction that erased the value.
 	ErasedBy uint64
+	// ErasedInTrail reports that the value was erased after its ledger was rotated. ErasedBy is then a log index of the trail's
+	// control ledger.
+	ErasedInTrail bool
 }
 
 func newTransaction(tx *formats.Transaction, checkpoint *formats.Checkpoint) (Transaction, error) {
@@ -97,7 +99,7 @@ func (l *Ledger) Transaction(ctx context.Context, index uint64, opts ...ReadOpti
 func (l *Ledger) transaction(ctx context.Context, index uint64, withValues bool) (*session, *formats.Transaction, error) {
 	ctx, cancel := l.client.withTimeout(ctx)
 	defer cancel()
-	s, got, err := exchange(ctx, l, new(routing.Call),
+	s, got, err := checkedExchange(ctx, l, currentState,
 		func(ctx context.Context, node pb.LedgerClient, s *session, opt grpc.CallOption) (*pb.GetTransactionResponse, error) {
 			return node.GetTransaction(ctx, &pb.GetTransactionRequest{
 				Ledger: l.name, Which: &pb.GetTransactionRequest_Index{Index: index}, Options: s.readOptions(nil), Contents: withValues,
@@ -133,7 +135,7 @@ func (s *session) complete(ctx context.Context, tx *formats.Transaction, withVal
 			continue
 		}
 		var entry Entry
-		for entry, err = range s.ledger.History(ctx, op.Key, AsOf(t.Index), PageSize(1)) {
+		for entry, err = range s.ledger.SingleLedger().History(ctx, op.Key, AsOf(t.Index), PageSize(1)) {
 			break
 		}
 		if err != nil {
@@ -143,7 +145,7 @@ func (s *session) complete(ctx context.Context, tx *formats.Transaction, withVal
 			return Transaction{}, s.reject(errors.New("the state of a key contradicts the log"))
 		}
 		op.HasValue, op.Value, op.ContentType, op.Attributes = entry.Exists(), entry.Value, entry.ContentType, entry.Attributes
-		op.ErasedBy = entry.ErasedBy
+		op.ErasedBy, op.ErasedInTrail = entry.ErasedBy, entry.ErasedInTrail
 	}
 	return t, nil
 }

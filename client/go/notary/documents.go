@@ -49,7 +49,7 @@ func (v *view) findAttached(of identity) string {
 	for _, key := range keys {
 		history := v.retractions.remaining(v.histories[key])
 		for i, write := range history {
-			if write.State != quorate.Erased || v.retractions.coversFact(erasureFact(key), write.ErasedBy) {
+			if write.State != quorate.Erased || v.retractions.coversFact(erasureFact(key), erasedAt(write)) {
 				continue
 			}
 			// A lift that replaces a value after its erasure accepts the loss.

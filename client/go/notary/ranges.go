@@ -103,7 +103,7 @@ func (v *view) rangesFor(ctx context.Context, of identity) (ranges []statedRange
 			continue
 		}
 		added, isReadable := parseRanges(write)
-		if !isReadable && !v.retractions.coversFact(erasureFact(write.Key), max(write.Index, write.ErasedBy)) {
+		if !isReadable && !v.retractions.coversFact(erasureFact(write.Key), max(write.Index, erasedAt(write))) {
 			isDamaged = true
 		}
 		for _, stated := range added {

@@ -2,6 +2,7 @@ package notary
 
 import (
 	"fmt"
+	"math"
 	"slices"
 
 	quorate "github.com/quorate/quorate/client/go"
@@ -176,10 +177,18 @@ func newAliasState(key string, history []quorate.Version, retracted *retractions
 	return state
 }
 
+// erasedAt returns the place of a value's erasure in its own log, or 0. An erasure through a trail follows the whole ledger.
+func erasedAt(write quorate.Version) uint64 {
+	if write.ErasedInTrail {
+		return math.MaxUint64
+	}
+	return write.ErasedBy
+}
+
 // wasLastValue reports whether no put of a history had replaced a value by the time that it was erased.
 func wasLastValue(erased quorate.Version, history []quorate.Version) bool {
 	return !slices.ContainsFunc(history, func(write quorate.Version) bool {
-		return write.State != quorate.Deleted && erased.Index < write.Index && write.Index < erased.ErasedBy
+		return write.State != quorate.Deleted && erased.Index < write.Index && write.Index < erasedAt(erased)
 	})
 }
 

@@ -78,7 +78,7 @@ func (h *History) Page(snapshot *Snapshot, page *pb.HistoryResponse) ([]Reading,
 		}
 		readings[i], h.last = Reading{Write: write, Transaction: tx}, write
 		if write.Kind == formats.Put && write.Contents == nil {
-			if readings[i].ErasedBy, err = erasure(snapshot.tree, write, findErasure(page.Erasures, write)); err != nil {
+			if err := snapshot.erased(&readings[i], findErasure(page.Erasures, write)); err != nil {
 				return nil, err
 			}
 		}

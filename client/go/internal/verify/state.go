@@ -18,6 +18,8 @@ type Reading struct {
 	Expired bool
 	// ErasedBy is the log index of the transaction that erased the value, or 0.
 	ErasedBy uint64
+	// ErasedInTrail reports that this transaction is in the trail's control ledger.
+	ErasedInTrail bool
 	// Transaction is set for the writes of a history.
 	Transaction *formats.Transaction
 }
@@ -27,6 +29,8 @@ type Snapshot struct {
 	tree  formats.Tree
 	state formats.State
 	at    uint64
+
+	trailErasures TrailErasures
 }
 
 // Latest returns the ledger as of the last leaf of a checkpoint.
@@ -35,7 +39,7 @@ func Latest(checkpoint *formats.Checkpoint, proof *pb.CheckpointProof) (*Snapsho
 	if err != nil {
 		return nil, err
 	}
-	return &Snapshot{checkpoint.Tree, state, checkpoint.Size - 1}, nil
+	return &Snapshot{checkpoint.Tree, state, checkpoint.Size - 1, nil}, nil
 }
 
 // Index returns the log index of the snapshot.
@@ -46,7 +50,7 @@ func (s *Snapshot) Time() uint64 { return s.state.Time }
 
 // NotBefore returns the snapshot with expiry judged at another proven time, if that is later.
 func (s *Snapshot) NotBefore(time uint64) *Snapshot {
-	return &Snapshot{s.tree, formats.State{Root: s.state.Root, Time: max(time, s.state.Time)}, s.at}
+	return &Snapshot{s.tree, formats.State{Root: s.state.Root, Time: max(time, s.state.Time)}, s.at, s.trailErasures}
 }
 
 // AsOf returns the ledger as of the leaf at this index, whose time decides which values have expired.
@@ -58,7 +62,7 @@ func (s *Snapshot) AsOf(index uint64, leaf []byte, path [][]byte) (*Snapshot, er
 	if err != nil {
 		return nil, err
 	}
-	return &Snapshot{s.tree, formats.State{Root: s.state.Root, Time: time}, index}, nil
+	return &Snapshot{s.tree, formats.State{Root: s.state.Root, Time: time}, index, s.trailErasures}, nil
 }
 
 // Get verifies the state of one key.
@@ -127,7 +131,7 @@ func (s *Snapshot) read(write *formats.Write, item *pb.Item) (Reading, error) {
 	case len(content.GetSalt()) != 0:
 		err = write.Reveal(new(contents(content)))
 	case write.Contents == nil:
-		reading.ErasedBy, err = erasure(s.tree, write, item.GetErasedBy())
+		err = s.erased(&reading, item.GetErasedBy())
 	}
 	return reading, err
 }
