@@ -2,9 +2,11 @@
 
 import { type Bytes, fromBase64, toBase64 } from './bytes.js'
 import { Convictions } from './convictions.js'
+import { TrailErasures } from './erasures.js'
 import { caught, isUnmetPolicy, QuorateError } from './error.js'
 import { Relay } from './relay.js'
 import { RestoreState } from './restore.js'
+import { Rotations } from './rotation.js'
 import type { Checkpoint, Entry, Epoch, MembershipFile, Page, Policy } from './types.js'
 import { type Call, type Question, Verifier } from './verifier.js'
 
@@ -46,6 +48,7 @@ export class Session {
   readonly given: Policy
   readonly convictions: Convictions
   readonly restore = new RestoreState(this)
+  readonly rotations = new Rotations(this)
   epochs: Epoch[] = []
   membership: MembershipFile | null = null
   private polledAt = performance.now()
@@ -168,7 +171,8 @@ export class Session {
     }
   }
 
-  private async attempt<T>(ledger: string, question: Question, verifier: Verifier, call: Call) {
+  /** A verified read at one replica. */
+  async attempt<T>(ledger: string, question: Question, verifier: Verifier, call: Call) {
     const policy = await this.policyFor(ledger)
     // What a weaker policy has accepted must not bind a stronger one.
     const name = `quorate checkpoint ${this.given.fingerprint} ${ledger}`
@@ -179,7 +183,7 @@ export class Session {
     const result = await verifier
       .online<T & { checkpoint: Checkpoint }>(
         { ...question, policy, ledger, trusted, maxAge, convicted },
-        this.withOtherCosigners(call, convicted),
+        this.withOtherCosigners(new TrailErasures(this, ledger, call).call, convicted),
       )
       .catch((error) => {
         const { evidence } = caught(error)

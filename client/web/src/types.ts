@@ -30,8 +30,16 @@ export interface Checkpoint {
   note: string
 }
 
+/** Whether a value was erased, and by which transaction. */
+export interface Erasure {
+  /** The log index of the transaction that erased the value. */
+  erasedBy: number | null
+  /** Whether that happened after the ledger was rotated. `erasedBy` is then a log index of the trail's control ledger. */
+  erasedInTrail: boolean
+}
+
 /** What a key holds. */
-export interface Entry {
+export interface Entry extends Erasure {
   key: Uint8Array
   state: 'present' | 'never written' | 'deleted' | 'expired' | 'erased'
   value: Uint8Array | null
@@ -41,14 +49,12 @@ export interface Entry {
 }
 
 /** One write in the history of a key. */
-export interface Revision {
+export interface Revision extends Erasure {
   index: number
   revision: number
   time: Date
   kind: 'put' | 'delete'
   value: Uint8Array | null
-  /** The log index of the transaction that erased the value. */
-  erasedBy: number | null
 }
 
 export interface Operation {

@@ -89,9 +89,12 @@ impl Exchange {
         call: &'static str,
         request: &impl Message,
     ) -> Outcome<R> {
-        let answer = self.answers.borrow_mut().pop_front();
-        let answer = answer.ok_or_else(|| Stop::Need { call, request: request.encode_to_vec() })?;
-        R::decode(Bytes::from(answer)).map_err(Stop::unverified)
+        R::decode(Bytes::from(self.answer(call, || request.encode_to_vec())?)).map_err(Stop::unverified)
+    }
+
+    /// The next answer, from the replica or from the script itself.
+    pub(crate) fn answer(&self, call: &'static str, request: impl FnOnce() -> Vec<u8>) -> Outcome<Vec<u8>> {
+        self.answers.borrow_mut().pop_front().ok_or_else(|| Stop::Need { call, request: request() })
     }
 
     /// The files that a question is about, if it is not about a replica.

@@ -11,9 +11,9 @@ use sha2::{Digest as _, Sha256};
 use crate::exchange::{Exchange, Outcome, Stop};
 use crate::hashing::Hashers;
 use crate::lookup::Lookup;
-use crate::reads::Cursor;
+use crate::reads::{Cursor, Page};
 use crate::shapes::{self, base64, object};
-use crate::{cluster, convictions, decisions, incidents, offline, reads, records};
+use crate::{cluster, convictions, decisions, incidents, offline, reads, records, trails};
 
 /// A listing, a lookup and a file that is hashed each have an instance of the module to themselves.
 #[derive(Default)]
@@ -60,6 +60,14 @@ extern "C" fn output() -> *const u8 {
 }
 
 impl Instance {
+    /// After the last page, the instance can begin another listing.
+    fn listed<T>(&mut self, page: Page<T>, shape: fn(T) -> Value) -> Value {
+        if page.last {
+            self.cursor = Cursor::default();
+        }
+        page.into_json(shape)
+    }
+
     fn answer(&mut self) -> Outcome<Value> {
         let exchange = &Exchange::new(std::mem::take(&mut self.inputs))?;
         let question = &exchange.question;
@@ -74,6 +82,8 @@ impl Instance {
             "ledgerPolicy" => offline::ledger_policy(exchange),
             "record" => Ok(records::parse(exchange)),
             "key" => records::key(exchange),
+            "trail" => trails::describe(exchange),
+            "isRotation" => trails::is_rotation(exchange),
             "statuses" => decisions::statuses(exchange, &mut self.lookup),
             "examine" => decisions::examine(exchange, &mut self.lookup),
             "ranges" => incidents::ranges(exchange, &mut self.lookup),
@@ -84,11 +94,11 @@ impl Instance {
             "scan" => {
                 let range = KeyRange::prefix(&question.key()?);
                 let page = reads::scan(exchange, range, question.limit, &mut self.cursor)?;
-                Ok(page.into_json(shapes::entry))
+                Ok(self.listed(page, shapes::entry))
             }
             "history" => {
                 let page = reads::history(exchange, question.key()?, question.limit, &mut self.cursor)?;
-                Ok(page.into_json(shapes::revision))
+                Ok(self.listed(page, shapes::revision))
             }
             "transaction" => reads::transaction(exchange),
             "epochs" => cluster::epochs(exchange),

@@ -353,6 +353,7 @@ fn put(value: &quorate_verifier::Value, is_current: bool) -> Content {
 fn past_write(entry: &HistoryEntry, is_current: bool) -> Write {
     let content = match &entry.value {
         Some(value) => put(value, is_current),
+        None if entry.erased_in_trail => Content::ERASED_IN_TRAIL,
         None if entry.kind == OpKind::Put => Content::Erased { at: entry.erased_at.unwrap_or(entry.index) },
         None => Content::Delete,
     };

@@ -8,11 +8,13 @@ use quorate_core::receipt::Receipt;
 use quorate_proto::convert::LeafAt;
 use quorate_proto::v1;
 use quorate_verifier::{
-    self as verify, AnswerCheckpoint, AsOfIndex, Distrust, Entry, HistoryEntry, HistoryPosition, ScanPosition,
+    self as verify, AnswerCheckpoint, AsOfIndex, Distrust, Entry, HistoryEntry, HistoryPosition,
+    MissingValue, ScanPosition,
 };
 use serde_json::Value;
 
 use crate::checkpoint::Requirement;
+use crate::erasures;
 use crate::exchange::{Exchange, Outcome};
 use crate::shapes::{self, object};
 
@@ -46,7 +48,8 @@ pub(crate) fn get(exchange: &Exchange) -> Outcome<(Entry, Value)> {
     let request =
         v1::GetRequest { ledger: question.ledger.clone(), key: key.clone(), options: required.options() };
     let response: v1::GetResponse = exchange.call("Get", &request)?;
-    let accepted = required.accept_present(response.checkpoint)?;
+    let mut accepted = required.accept_present(response.checkpoint)?;
+    accepted.erased_in_trail = erasures::proven(exchange, &MissingValue::in_items(&response.item))?;
     let reading = verify::get(&accepted, None, &key, response.state_proof.to_vec(), response.item)?;
     let value = reading.value().map(|value| (value.write().operation().encode(), value.contents().clone()));
     let note = accepted.certified.note().clone();
@@ -68,7 +71,9 @@ pub(crate) fn get_many(exchange: &Exchange, keys: &[String]) -> Outcome<Page<Rea
         options: required.options(),
     };
     let response: v1::GetManyResponse = exchange.call("GetMany", &request)?;
-    let accepted = required.accept_present(response.checkpoint)?;
+    let mut accepted = required.accept_present(response.checkpoint)?;
+    let missing = MissingValue::in_items(response.answers.iter().flat_map(|answer| &answer.item));
+    accepted.erased_in_trail = erasures::proven(exchange, &missing)?;
     let readings = verify::get_many(&accepted, None, &request.keys, response.answers)?;
     Ok(Page::new(readings, true, &accepted))
 }
@@ -90,7 +95,8 @@ pub(crate) fn scan(
         ..v1::ScanRequest::default()
     };
     let mut response: v1::ScanResponse = exchange.call("Scan", &request)?;
-    let accepted = cursor.accept(&required, response.checkpoint.take())?;
+    let mut accepted = cursor.accept(&required, response.checkpoint.take())?;
+    accepted.erased_in_trail = erasures::proven(exchange, &MissingValue::in_items(&response.items))?;
     let position = cursor.scan.get_or_insert(ScanPosition::new(range, Direction::Ascending, None));
     let size = accepted.certified.checkpoint().size;
     // Later pages show the ledger as the first one did, also if it has grown since.
@@ -124,7 +130,8 @@ pub(crate) fn history(
         options: required.options(),
     };
     let mut response: v1::HistoryResponse = exchange.call("History", &request)?;
-    let accepted = cursor.accept(&required, response.checkpoint.take())?;
+    let mut accepted = cursor.accept(&required, response.checkpoint.take())?;
+    accepted.erased_in_trail = erasures::proven(exchange, &MissingValue::in_history(&response))?;
     let position = cursor.history.get_or_insert(HistoryPosition::new(&request.key, Direction::Descending));
     let token = response.next_page_token.clone();
     let writes = verify::history(&accepted, None, position, response)?;

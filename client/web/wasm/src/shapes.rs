@@ -54,12 +54,15 @@ pub(crate) fn entry(reading: Reading) -> Value {
         KeyState::Expired => "expired",
         KeyState::Erased { .. } => "erased",
     };
+    let erased_by = if let KeyState::Erased { at } = entry.state { Some(at.get()) } else { None };
     object! {
         key: base64(&entry.key),
         state: state,
         value: entry.value.map(|value| base64(&value.value)),
         index: entry.written.map(|written| written.index.get()),
-        revision: entry.written.map(|written| written.revision.get())
+        revision: entry.written.map(|written| written.revision.get()),
+        erasedBy: erased_by,
+        erasedInTrail: entry.written.is_some_and(|written| written.erased_in_trail)
     }
 }
 
@@ -70,7 +73,8 @@ pub(crate) fn revision(write: HistoryEntry) -> Value {
         time: write.time.map(millis),
         kind: write.kind.to_string(),
         value: write.value.map(|value| base64(&value.value)),
-        erasedBy: write.erased_at.map(LogIndex::get)
+        erasedBy: write.erased_at.map(LogIndex::get),
+        erasedInTrail: write.erased_in_trail
     }
 }
 
