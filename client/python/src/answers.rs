@@ -15,7 +15,7 @@ pub(crate) struct Described(Option<String>, Vec<(String, String)>);
 #[derive(IntoPyObject)]
 pub(crate) struct EntryAnswer(Bytes, Option<Bytes>, &'static str, Option<u64>, u64, Option<u64>, Described);
 
-/// Log index, revision, time, whether it is a delete, value, who erased it, expiry, description.
+/// Log index, revision, time, whether it is a delete, value, who erased it and whether in the trail, expiry, description.
 #[derive(IntoPyObject)]
 pub(crate) struct HistoryAnswer(
     u64,
@@ -24,6 +24,7 @@ pub(crate) struct HistoryAnswer(
     bool,
     Option<Bytes>,
     Option<u64>,
+    bool,
     Option<u64>,
     Described,
 );
@@ -79,6 +80,7 @@ pub(crate) fn history(entry: HistoryEntry) -> HistoryAnswer {
         entry.kind == OpKind::Delete,
         entry.value.map(|value| value.value),
         entry.erased_at.map(LogIndex::get),
+        entry.erased_in_trail,
         entry.expires_at.map(Micros::get),
         described,
     )

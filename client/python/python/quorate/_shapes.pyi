@@ -9,7 +9,7 @@ _Described = tuple[str | None, list[tuple[str, str]]]
 Reading = tuple[int | None, float | None, float | None]
 
 EntryAnswer = tuple[bytes, bytes | None, KeyState, int | None, int, int | None, _Described]
-HistoryAnswer = tuple[int, int, int | None, bool, bytes | None, int | None, int | None, _Described]
+HistoryAnswer = tuple[int, int, int | None, bool, bytes | None, int | None, bool, int | None, _Described]
 CommittedAnswer = tuple[int, int, int, list[int], bool, str | None]
 OperationAnswer = tuple[Literal["put", "delete", "erase"], bytes, int, bytes | None, int | None, _Described]
 TransactionAnswer = tuple[int, int, str | None, list[OperationAnswer]]

@@ -95,6 +95,8 @@ class HistoryEntry:
     expires_at: datetime | None
     content_type: str | None
     attributes: Mapping[str, str]
+    erased_in_trail: bool = False
+    """Whether the value was erased after a rotation, so that `erased_at` is a log index of the control ledger."""
 
 
 @dataclass(frozen=True)
@@ -229,7 +231,7 @@ def entry(answer: _shapes.EntryAnswer) -> Entry:
 
 def history_entry(answer: _shapes.HistoryAnswer) -> HistoryEntry:
     """Name the parts of an answer."""
-    index, revision, time, deleted, value, erased_at, expires_at, (content_type, attributes) = answer
+    index, revision, time, deleted, value, erased_at, erased_in_trail, expires_at, (content_type, attributes) = answer
     return HistoryEntry(
         index,
         revision,
@@ -240,6 +242,7 @@ def history_entry(answer: _shapes.HistoryAnswer) -> HistoryEntry:
         _optional_time(expires_at),
         content_type,
         dict(attributes),
+        erased_in_trail,
     )
 
 
