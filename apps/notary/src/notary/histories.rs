@@ -257,6 +257,7 @@ fn write_of_value(value: &Value, is_past: bool) -> Write {
 fn write_of_history(entry: &HistoryEntry, is_current: bool) -> Write {
     let content = match &entry.value {
         Some(value) => write_of_value(value, !is_current).content,
+        None if entry.erased_in_trail => Content::ERASED_IN_TRAIL,
         None if entry.kind == OpKind::Put => Content::Erased { at: entry.erased_at.unwrap_or(entry.index) },
         None => Content::Delete,
     };
