@@ -44,7 +44,7 @@ func (l *Ledger) Append(ctx context.Context, stream string, events [][]byte, opt
 		return committed, err
 	}
 	// The first call generated other keys. With those, Commit decides whether the request is the same.
-	first, err := l.Transaction(ctx, reused.Index, WithoutValues())
+	first, err := l.SingleLedger().Transaction(ctx, reused.Index, WithoutValues())
 	if err != nil {
 		return nil, fmt.Errorf("%w; %w", err, ErrOutcomeUnknown)
 	}

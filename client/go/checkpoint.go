@@ -44,7 +44,7 @@ func newCheckpoint(c *formats.Checkpoint) Checkpoint {
 func (l *Ledger) Checkpoint(ctx context.Context) (Checkpoint, error) {
 	ctx, cancel := l.client.withTimeout(ctx)
 	defer cancel()
-	s, _, err := exchange(ctx, l, new(routing.Call),
+	s, _, err := checkedExchange(ctx, l, anyState,
 		func(ctx context.Context, node pb.LedgerClient, s *session, opt grpc.CallOption) (*pb.GetCheckpointResponse, error) {
 			return node.GetCheckpoint(ctx, s.checkpointRequest(s.base), opt)
 		})
@@ -147,7 +147,7 @@ func (l *Ledger) beginTrusting(ctx context.Context) (*session, error) {
 	if err != nil || s.base != nil {
 		return s, err
 	}
-	if _, err := l.Checkpoint(ctx); err != nil {
+	if _, err := l.SingleLedger().Checkpoint(ctx); err != nil {
 		return nil, err
 	}
 	return l.begin(ctx)

@@ -37,6 +37,8 @@ type Client struct {
 	renewer *login.Renewer
 	// ledgers maps a name to its *Ledger.
 	ledgers sync.Map
+	// auxiliary is the system ledger of the checks for rotations.
+	auxiliary *Ledger
 	// isRestoreSettled is set once it is proven that the cluster was never restored, or that its restore is accepted.
 	isRestoreSettled atomic.Bool
 
@@ -55,6 +57,8 @@ func New(opts ...Option) (*Client, error) {
 	if err := c.open(); err != nil {
 		return nil, fmt.Errorf("quorate: %w", err)
 	}
+	c.auxiliary = c.newLedger(formats.SystemLedger)
+	c.auxiliary.isAuxiliary = true
 	var ctx context.Context
 	ctx, c.stop = context.WithCancel(context.Background())
 	c.background.Go(func() { c.members.exchangeEvidence(ctx) })
@@ -122,7 +126,7 @@ func (c *Client) Close() error {
 func (c *Client) Ledger(name string) *Ledger {
 	ledger, ok := c.ledgers.Load(name)
 	if !ok {
-		ledger, _ = c.ledgers.LoadOrStore(name, &Ledger{client: c, name: name, preparing: newLock()})
+		ledger, _ = c.ledgers.LoadOrStore(name, c.newLedger(name))
 	}
 	return ledger.(*Ledger)
 }

@@ -141,7 +141,8 @@ func (l *Ledger) commit(ctx context.Context, call *routing.Call, request *signed
 	tx, err := verify.Commit(s.checkpoint.Tree, request.Request, since, got)
 	if errors.Is(err, verify.ErrOtherWrites) && got.Known {
 		// An earlier call may have sent the same values with other salts, so the digests do not decide.
-		if s, tx, err = l.transaction(ctx, tx.Index, true); err != nil {
+		// The request is committed, so a rotation that has followed it is no reason to fail.
+		if s, tx, err = l.SingleLedger().transaction(ctx, tx.Index, true); err != nil {
 			return nil, err
 		}
 		// A value that is merely withheld must not make the same request look like another one.

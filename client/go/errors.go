@@ -35,6 +35,9 @@ var (
 	ErrInvalidArgument = errors.New("invalid argument")
 	// ErrTrustStore means that the trust store is damaged, locked or not writable, or does not know a ledger under [WithKnownOnly].
 	ErrTrustStore = trust.ErrStore
+	// ErrRotated means that a read used the name of a trail that now has several ledgers. Name a later ledger of the trail, or use
+	// [Ledger.SingleLedger] for the first.
+	ErrRotated = errors.New("the trail was rotated")
 	// ErrClosed means that the client was closed.
 	ErrClosed = routing.ErrClosed
 

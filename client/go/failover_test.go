@@ -197,7 +197,7 @@ func TestCopiesOfTheClusterAreCaught(t *testing.T) {
 	c.Restart()
 	// This client has loaded the store before the histories diverge.
 	early, running := left(), left()
-	must(early.Checkpoint(ctx)).or(t)
+	must(early.Get(ctx, "k")).or(t)
 	put(t, running, "balance", "1")
 	c.Stop()
 	ok(t, errors.Join(os.RemoveAll(c.Path("node-1")), os.Rename(backup, c.Path("node-1"))))

@@ -36,8 +36,12 @@ func (s *session) checkCurrent(ctx context.Context, forVerdict bool) error {
 	if limit == 0 {
 		return nil
 	}
+	// Nodes sign the idle system ledger less often than a busy ledger, and only on request.
+	if s.ledger.isAuxiliary {
+		limit = max(limit, suspectAge)
+	}
 	err := s.checkAge(limit)
-	if err != nil && forVerdict && s.renew(ctx, limit) {
+	if err != nil && (forVerdict || s.ledger.isAuxiliary) && s.renew(ctx, limit) {
 		return nil
 	}
 	return err

@@ -31,7 +31,7 @@ const (
 // comes exactly once and in order, also across a failover. To resume, subscribe from the last index plus one.
 //
 // The iterator ends only with an error: the context's, [ErrUnavailable] after a minute without any sign of a quorum, or another one
-// that retrying cannot resolve.
+// that retrying cannot resolve. After a rotation, that is [ErrRotated], which follows the last transaction of the first ledger.
 func (l *Ledger) Subscribe(ctx context.Context, from uint64, opts ...ReadOption) iter.Seq2[Transaction, error] {
 	return func(yield func(Transaction, error) bool) {
 		s := subscription{ledger: l, options: newReadOptions(opts), feed: verify.NewFeed(from), yield: yield, progressed: time.Now()}
@@ -69,6 +69,8 @@ type subscription struct {
 	// signed is the latest quorum time so far, and progressed is when that or the position last advanced.
 	signed     uint64
 	progressed time.Time
+	// hasBegun is set by the first message. From then on, the rest of the ledger is delivered even after a rotation.
+	hasBegun bool
 }
 
 // follow reads the stream of one node until it fails.
@@ -78,7 +80,11 @@ func (s *subscription) follow(ctx context.Context) error {
 	var stream pb.Ledger_SubscribeClient
 	closeStream := func() {}
 	openCtx, cancel := context.WithTimeout(ctx, s.ledger.client.options.Timeout)
-	session, message, err := exchange(openCtx, s.ledger, new(routing.Call),
+	ledger := s.ledger
+	if s.hasBegun {
+		ledger = ledger.SingleLedger()
+	}
+	session, message, err := checkedExchange(openCtx, ledger, anyState,
 		func(attempt context.Context, node pb.LedgerClient, session *session, _ grpc.CallOption) (first *pb.SubscribeResponse, err error) {
 			// An earlier attempt may have opened a stream for the cosignatures of former members.
 			closeStream()
@@ -91,6 +97,12 @@ func (s *subscription) follow(ctx context.Context) error {
 		})
 	cancel()
 	for opened := time.Now(); err == nil; {
+		if s.hasBegun && len(message.Entries) == 0 && s.feed.Next() >= session.checkpoint.Size {
+			if err = s.checkRotation(ctx); err != nil {
+				break
+			}
+		}
+		s.hasBegun = true
 		if err = s.deliver(ctx, session, message); err != nil {
 			break
 		}
@@ -104,6 +116,29 @@ func (s *subscription) follow(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// checkRotation precedes each heartbeat, because a rotated ledger would look idle for ever.
+func (s *subscription) checkRotation(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, s.ledger.client.options.Timeout)
+	defer cancel()
+	rotated := s.ledger.checkRotation(currentState)(ctx)
+	if !errors.Is(rotated, ErrRotated) {
+		return rotated
+	}
+	// The node may be behind, and the caller takes this error for the end of the ledger. The role auditor cannot read keys.
+	ledger := s.ledger.SingleLedger()
+	_, err := ledger.Get(ctx, "size")
+	if errors.Is(err, ErrDenied) {
+		err = ledger.CatchUp(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	if last, err := ledger.begin(ctx); err != nil || sizeOf(last.base) > s.feed.Next() {
+		return err
+	}
+	return rotated
 }
 
 // open starts a stream, and waits for its first message.

@@ -163,7 +163,8 @@ func TestAlteredMessagesNeverChangeAResult(t *testing.T) {
 
 func tamperWithCalls(t *testing.T, c *testcluster.Cluster, honest *quorate.Ledger, then uint64, tampering *tamperer) {
 	ctx := t.Context()
-	ledger, asOf, small := connect(t, c, tampering.option()).Ledger(honest.Name()), quorate.AsOf(then), quorate.PageSize(2)
+	// The checks for a rotation would use up mutations at random moments.
+	ledger, asOf, small := connect(t, c, tampering.option()).Ledger(honest.Name()).SingleLedger(), quorate.AsOf(then), quorate.PageSize(2)
 	must(ledger.Checkpoint(ctx)).or(t)
 	for _, test := range []struct {
 		name string

@@ -12,15 +12,20 @@ const RestoreKey = "acceptance"
 // also suffice: as many as the policy requires, and a majority.
 func (p *Policy) CertifySystem(signed string) (*Checkpoint, error) {
 	checkpoint, err := p.certifyChange(signed)
-	replicas := p.Replicas()
-	if !errors.Is(err, ErrNoQuorum) || len(replicas) == 0 {
+	if !errors.Is(err, ErrNoQuorum) || len(p.Replicas()) == 0 {
 		return checkpoint, err
 	}
+	return p.OfReplicas().certifyChange(signed)
+}
+
+// OfReplicas returns the policy without its external witnesses. It requires as many replicas as before, and at least a majority.
+func (p *Policy) OfReplicas() *Policy {
+	replicas := p.Replicas()
 	quorum := &rule{threshold: max(int(p.quorum.least(p.isReplica)), len(replicas)/2+1)}
 	for _, key := range replicas {
 		quorum.members = append(quorum.members, &rule{key: key})
 	}
-	return (&Policy{Cluster: p.Cluster, logs: p.logs, witnesses: replicas, quorum: quorum}).certifyChange(signed)
+	return &Policy{Cluster: p.Cluster, logs: p.logs, witnesses: replicas, quorum: quorum}
 }
 
 // AwaitsAcceptance interprets the values of [RestoreKey], which is nil if there is none, and [CosignersKey] in one state.

@@ -19,6 +19,9 @@ type Credentials struct {
 	certificate *tls.Certificate
 }
 
+// IsAnonymous reports whether the client presents no key.
+func (c *Credentials) IsAnonymous() bool { return c.certificate == nil }
+
 // TLS returns the TLS configuration, which is nil without a CA certificate.
 func (c *Credentials) TLS() *tls.Config {
 	if c.roots == nil {

@@ -239,3 +239,6 @@ func (p *Pool) Close() error {
 	p.connections = nil
 	return errors.Join(errs...)
 }
+
+// IsAnonymous reports whether calls present no key.
+func (p *Pool) IsAnonymous() bool { return p.config.Keyring.Latest().IsAnonymous() }

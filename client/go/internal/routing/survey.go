@@ -108,6 +108,11 @@ func (p *Pool) record(s *survey, replicas []*Replica, isOtherCluster bool) {
 // All returns the configured endpoints and one address of every other member.
 func (p *Pool) All(ctx context.Context) []*Replica {
 	p.ask(ctx)
+	return p.Known()
+}
+
+// Known is like [Pool.All], but does not ask the nodes for further members first.
+func (p *Pool) Known() []*Replica {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(p.replicas), func(r *Replica) bool {
