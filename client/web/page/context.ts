@@ -33,6 +33,9 @@ export interface Context extends App {
   signal: AbortSignal
 }
 
+/** The event with which the reader asks for the first ledger of the selected trail alone. */
+export const SINGLE_LEDGER = 'single-ledger'
+
 type Params = Record<string, string>
 
 export function address(ledger: string, view: string, params: Params = {}): string {

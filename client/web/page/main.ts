@@ -17,6 +17,7 @@ import {
   link,
   OWN_POLICY,
   policyStorage,
+  SINGLE_LEDGER,
   storage,
 } from './context.js'
 import { byId, type Child, code, fill, h, heading, muted, row, saveButton } from './dom.js'
@@ -124,6 +125,7 @@ function ledgerChoice(app: App): () => void {
 
 function start(app: App): void {
   const updateChoice = ledgerChoice(app)
+  const singleLedgers = new Set<string>()
   let shown = new AbortController()
   const show = () => {
     shown.abort()
@@ -137,11 +139,21 @@ function start(app: App): void {
     )
     fill(byId('source'), source(app), ' ', link(ledger, 'trust', {}, 'Details')).className =
       app.config.source === 'node' ? 'warn' : 'plain'
-    fill(byId('view'), VIEWS.get(view)?.({ ...app, ledger: app.client.ledger(ledger), params, signal: shown.signal }))
+    const singleLedger = singleLedgers.has(ledger)
+    fill(
+      byId('view'),
+      singleLedger &&
+        h('p', { class: 'muted' }, 'This is only the first ledger of a trail. It lacks everything that came later.'),
+      VIEWS.get(view)?.({ ...app, ledger: app.client.ledger(ledger, { singleLedger }), params, signal: shown.signal }),
+    )
     updateChoice()
   }
   show()
   performance.mark('ready')
+  addEventListener(SINGLE_LEDGER, () => {
+    singleLedgers.add(route(app).ledger)
+    show()
+  })
   addEventListener('hashchange', () => {
     if (location.hash.startsWith('#secret=')) return
     show()

@@ -11,7 +11,7 @@ import {
   type Status,
   type Transaction,
 } from '../src/index.js'
-import { link } from './context.js'
+import { link, SINGLE_LEDGER } from './context.js'
 import { button, type Child, code, facts, fill, h, muted, name, p, row, saveButton, table } from './dom.js'
 
 export type Tone = 'good' | 'bad' | 'warn' | 'plain' | 'unexamined'
@@ -57,6 +57,7 @@ const FAILURES: Record<ErrorKind, [Tone, title: string, advice?: string]> = {
   policy: ['warn', 'The policy does not match', 'You can choose another policy under Trust.'],
   stale: ['warn', 'The response is too old'],
   denied: ['plain', 'You may not read this', 'Choose another ledger, or see under Trust how to sign in.'],
+  rotated: ['plain', 'This is a rotated trail', 'Choose a later ledger of the trail, or show its first ledger alone.'],
   'not found': ['plain', 'Not found'],
   input: ['warn', 'This cannot be used'],
   unavailable: ['plain', 'No response', 'Nothing is proven either way. Try again in a moment.'],
@@ -79,7 +80,8 @@ export function reason(error: unknown): HTMLElement {
 export function failure(error: unknown): HTMLElement {
   if (!(error instanceof QuorateError)) return card('plain', 'This did not work', reason(error))
   const [tone, title, advice] = error.unknownSigners.length > 0 ? UNKNOWN_SIGNERS : FAILURES[error.kind]
-  return card(tone, title, reason(error), advice && muted(advice))
+  const showFirst = error.kind === 'rotated' && button('Show the first ledger', () => dispatchEvent(new Event(SINGLE_LEDGER)))
+  return card(tone, title, reason(error), advice && muted(advice), showFirst)
 }
 
 /** A place that shows the result of some work when it is there, or why there is none. */

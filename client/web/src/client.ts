@@ -4,6 +4,7 @@ import { type Bytes, toBase64 } from './bytes.js'
 import { caught, QuorateError } from './error.js'
 import { Ledger } from './ledger.js'
 import { type Options, Session } from './session.js'
+import { Source } from './source.js'
 import type { Policy, Receipt, ReplicaStatus } from './types.js'
 import { Verifier } from './verifier.js'
 
@@ -20,8 +21,12 @@ export class Client {
     return this.session.given
   }
 
-  ledger(name = 'default'): Ledger {
-    return new Ledger(this.session, name)
+  /**
+   * If the name is that of a trail, reads fail with the kind `rotated` within a second of the first rotation.
+   * @param singleLedger Reads this one ledger, even if it is the first of a rotated trail.
+   */
+  ledger(name = 'default', { singleLedger = false } = {}): Ledger {
+    return new Ledger(new Source(this.session, name, singleLedger))
   }
 
   /** The ledgers that the caller is told of. Not verified: the public may not read the registry that would prove it. */

@@ -3,7 +3,7 @@
 import type { Replica } from './types.js'
 
 /** If replicas fail in different ways, the first of these is reported. */
-export const KINDS = ['unverified', 'policy', 'stale', 'denied', 'not found', 'input', 'unavailable'] as const
+export const KINDS = ['unverified', 'policy', 'stale', 'denied', 'rotated', 'not found', 'input', 'unavailable'] as const
 
 export type ErrorKind = (typeof KINDS)[number]
 

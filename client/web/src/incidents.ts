@@ -2,7 +2,7 @@
 
 import { toText } from './bytes.js'
 import { Lookup } from './judge.js'
-import type { Session } from './session.js'
+import type { Source } from './source.js'
 import type { Checkpoint, Entry, Page, RangePage, Withdrawal } from './types.js'
 
 /** Without a field, it selects all ranges. */
@@ -27,35 +27,35 @@ function mayState({ value, revision }: Entry, advisory: string): boolean {
   return !text || text.includes(advisory) || /\\[u/]/.test(text)
 }
 
-async function* scan(session: Session, ledger: string, prefix: string, limit: number) {
-  for await (const page of session.pages<Entry>(ledger, 'scan', prefix, limit)) {
+async function* scan(source: Source, prefix: string, limit: number) {
+  for await (const page of source.pages<Entry>('scan', prefix, limit)) {
     const items = page.items.map((entry) => ({ ...entry, hash: toText(entry.key.subarray(prefix.length)) ?? '' }))
     // The rule reads no other keys.
     yield { ...page, items: items.filter(({ hash, state }) => /^[0-9a-f]{64}$/.test(hash) && state !== 'never written') }
   }
 }
 
-export async function* listRanges(session: Session, ledger: string, query: RangeQuery): AsyncGenerator<RangePage, void> {
+export async function* listRanges(source: Source, query: RangeQuery): AsyncGenerator<RangePage, void> {
   const advisory = query.advisory || undefined
   if (query.package || (advisory && !query.exhaustive)) {
-    const lookup = await Lookup.create(session, ledger)
+    const lookup = await Lookup.create(source)
     const found = await lookup.ranges({ identities: query.package ? [query.package] : [], advisory })
     yield { ...found, searched: 1, last: true, checkpoint: lookup.checkpoint as Checkpoint }
     return
   }
   let searched = 0
-  for await (const { items, ...page } of scan(session, ledger, RANGES, advisory ? KEYS.search : KEYS.list)) {
+  for await (const { items, ...page } of scan(source, RANGES, advisory ? KEYS.search : KEYS.list)) {
     searched += items.length
     const rangeKeys = items.filter((entry) => !advisory || mayState(entry, advisory)).map(({ hash }) => RANGES + hash)
-    const lookup = rangeKeys.length > 0 && (await Lookup.create(session, ledger))
+    const lookup = rangeKeys.length > 0 && (await Lookup.create(source))
     const found = lookup ? await lookup.ranges({ rangeKeys, advisory }) : { items: [], skipped: [] }
     yield { ...page, ...found, searched }
   }
 }
 
-export async function* listWithdrawals(session: Session, ledger: string): AsyncGenerator<Page<Withdrawal>, void> {
-  for await (const { items, ...page } of scan(session, ledger, SEALS, KEYS.list)) {
-    const lookup = await Lookup.create(session, ledger)
+export async function* listWithdrawals(source: Source): AsyncGenerator<Page<Withdrawal>, void> {
+  for await (const { items, ...page } of scan(source, SEALS, KEYS.list)) {
+    const lookup = await Lookup.create(source)
     yield { ...page, items: await lookup.withdrawals(items.map(({ hash }) => `hash:${hash}`)) }
   }
 }

@@ -1,7 +1,7 @@
 /** Runs the reads that a verdict needs. The evaluation is in quorate.wasm (`wasm/src/decisions.rs`). */
 
 import { toBase64 } from './bytes.js'
-import type { Session } from './session.js'
+import type { Source } from './source.js'
 import type { Cause, Checkpoint, Entry, GateDecision, Proof, RangePage, Status, StoredFile, Withdrawal } from './types.js'
 import { type Question, Verifier } from './verifier.js'
 
@@ -36,18 +36,17 @@ export class Lookup {
   checkpoint: Checkpoint | undefined
 
   private constructor(
-    private readonly session: Session,
-    private readonly ledger: string,
+    private readonly source: Source,
     private readonly verifier: Verifier,
   ) {}
 
-  static async create(session: Session, ledger: string): Promise<Lookup> {
-    return new Lookup(session, ledger, await Verifier.create())
+  static async create(source: Source): Promise<Lookup> {
+    return new Lookup(source, await Verifier.create())
   }
 
   /** Reads a key with a receipt. A later verdict is based on the same state of that key. */
   get(key: string): Promise<Proof & { entry: Entry }> {
-    return this.session.read<Proof & { entry: Entry }>(this.ledger, { ask: 'lookupGet', keys: [toBase64(key)] }, this.verifier)
+    return this.source.read<Proof & { entry: Entry }>({ ask: 'lookupGet', keys: [toBase64(key)] }, this.verifier)
   }
 
   /** The status of each identity under the default policy. */
@@ -70,7 +69,7 @@ export class Lookup {
   }
 
   private async evaluate<T>(question: Question): Promise<T> {
-    return this.conclude({ ...question, isRestoreSettled: await this.session.restore.isSettled() })
+    return this.conclude({ ...question, isRestoreSettled: await this.source.session.restore.isSettled() })
   }
 
   private async conclude<T>(question: Question): Promise<T> {
@@ -85,7 +84,7 @@ export class Lookup {
   private async drain(queue: number[]): Promise<void> {
     try {
       for (let index = queue.pop(); index !== undefined;) {
-        const read = await this.session.read<{ last: boolean }>(this.ledger, { ask: 'lookupRead', index }, this.verifier)
+        const read = await this.source.read<{ last: boolean }>({ ask: 'lookupRead', index }, this.verifier)
         this.checkpoint = read.checkpoint
         if (read.last) index = queue.pop()
       }

@@ -7,7 +7,7 @@ import { listRanges, listWithdrawals, type RangeQuery } from './incidents.js'
 import { keyOf, Lookup } from './judge.js'
 import { type ArtifactRecord, recordOf } from './record.js'
 import { type Hits, type Query, Search } from './search.js'
-import type { Session } from './session.js'
+import type { Source } from './source.js'
 import type {
   Cause,
   Entry,
@@ -76,15 +76,16 @@ function parseOtherDigest(text: string): string {
 }
 
 export class Ledger {
+  readonly name: string
+
   /** Use `Client.ledger`. */
-  constructor(
-    private readonly session: Session,
-    readonly name: string,
-  ) {}
+  constructor(private readonly source: Source) {
+    this.name = source.name
+  }
 
   /** Checks a file, which is hashed here and sent nowhere, a SHA-256 or a package URL. Use it only if the status is `trusted`. */
   async check(artifact: Blob | string, { authors, signedBy, otherDigests = [] }: CheckOptions = {}): Promise<Verdict> {
-    const lookup = await Lookup.create(this.session, this.name)
+    const lookup = await Lookup.create(this.source)
     const [named, ...computed] = typeof artifact === 'string' ? [artifact] : await digestsOf(artifact)
     const identity = parseIdentity(named)
     if (!identity) throw new QuorateError('input', 'this is not a SHA-256: expected 64 hex digits, or a package URL')
@@ -105,17 +106,17 @@ export class Ledger {
 
   /** What a key holds now, or the proof that it holds nothing. */
   get(key: Bytes): Promise<Proof & { entry: Entry }> {
-    return this.session.read<Proof & { entry: Entry }>(this.name, { ask: 'get', keys: [toBase64(key)] })
+    return this.source.read<Proof & { entry: Entry }>({ ask: 'get', keys: [toBase64(key)] })
   }
 
   async transaction(index: number, { values = true } = {}): Promise<Proof & { transaction: Transaction }> {
     if (!Number.isSafeInteger(index) || index < 0) throw new QuorateError('input', 'a log index is a whole number from 0')
-    return this.session.read<Proof & { transaction: Transaction }>(this.name, { ask: 'transaction', index, values })
+    return this.source.read<Proof & { transaction: Transaction }>({ ask: 'transaction', index, values })
   }
 
   /** All keys with a prefix that were ever written, in order. Every page shows the ledger as the first one does. */
   async *scan(prefix: Bytes = '', pageSize = 100): AsyncGenerator<Page<Entry>, void> {
-    for await (const page of this.session.pages<Entry>(this.name, 'scan', prefix, pageSize)) {
+    for await (const page of this.source.pages<Entry>('scan', prefix, pageSize)) {
       // Keys that were first written after the first page are part of the proof.
       yield { ...page, items: page.items.filter((entry) => entry.state !== 'never written') }
     }
@@ -123,27 +124,27 @@ export class Ledger {
 
   /** All writes of a key, newest first. */
   history(key: Bytes, pageSize = 100): AsyncGenerator<Page<Revision>, void> {
-    return this.session.pages(this.name, 'history', key, pageSize)
+    return this.source.pages('history', key, pageSize)
   }
 
   /** Records of artifacts, newest first. It reads the log, so give times if that is long. */
   async *search(query: Query): AsyncGenerator<Hits, void> {
     // Any key will do: the answer has a size that includes every acknowledged write.
     const { checkpoint } = await this.get('0'.repeat(64))
-    yield* new Search(this.session, this.name, query).run(checkpoint.size)
+    yield* new Search(this.source, query).run(checkpoint.size)
   }
 
   /** The version ranges of advisories, including those that are lifted, in no particular order. */
   ranges(query: RangeQuery = {}): AsyncGenerator<RangePage, void> {
-    return listRanges(this.session, this.name, query)
+    return listRanges(this.source, query)
   }
 
   /** The artifacts and package versions that are untrusted or unsupported by their own record, in no particular order. */
   withdrawals(): AsyncGenerator<Page<Withdrawal>, void> {
-    return listWithdrawals(this.session, this.name)
+    return listWithdrawals(this.source)
   }
 
   compareReplicas(): Promise<Comparison> {
-    return compare(this.session, this.name)
+    return compare(this.source.session, this.name)
   }
 }

@@ -3,7 +3,7 @@
 import { QuorateError } from './error.js'
 import { Lookup } from './judge.js'
 import { type ArtifactRecord, commitOf, recordOf } from './record.js'
-import type { Session } from './session.js'
+import type { Source } from './source.js'
 import type { Entry, Status, Transaction } from './types.js'
 
 export interface Query {
@@ -50,8 +50,7 @@ function matches(leaf: Leaf, { name, author, commit, since, until }: Query): Art
 
 export class Search {
   constructor(
-    private readonly session: Session,
-    private readonly ledger: string,
+    private readonly source: Source,
     private readonly query: Query,
   ) {}
 
@@ -78,7 +77,7 @@ export class Search {
   }
 
   private leaves(index: number, limit: number, values: boolean): Promise<Leaf[]> {
-    return this.session.unverified({ ask: 'leaves', ledger: this.ledger, index, limit, values })
+    return this.source.session.unverified({ ask: 'leaves', ledger: this.source.name, index, limit, values })
   }
 
   /** The times in a log never fall. */
@@ -107,7 +106,7 @@ export class Search {
   }
 
   private async prove(index: number): Promise<Found[]> {
-    const { transaction } = await this.session.read<{ transaction: Transaction }>(this.ledger, {
+    const { transaction } = await this.source.read<{ transaction: Transaction }>({
       ask: 'transaction',
       index,
       values: true,
@@ -116,7 +115,7 @@ export class Search {
   }
 
   private async evaluate(found: Found[]): Promise<Hit[]> {
-    const lookup = await Lookup.create(this.session, this.ledger)
+    const lookup = await Lookup.create(this.source)
     const statuses = await lookup.statuses(found.map(({ record }) => `hash:${record.sha256}`))
     return found.map((hit, at) => ({ ...hit, status: statuses[at] as Status }))
   }
