@@ -23,8 +23,8 @@ impl Client {
         Ok(Self(Arc::new(Connection::new(py, settings)?)))
     }
 
-    fn ledger(&self, name: String) -> Ledger {
-        Ledger::new(Arc::clone(&self.0), name)
+    fn ledger(&self, name: String, single_ledger: bool) -> Ledger {
+        Ledger::new(Arc::clone(&self.0), name, single_ledger)
     }
 
     /// The origin of the cluster.

@@ -8,7 +8,7 @@ use quorate_client::{
     Bytes, Client, EventStream, Ledger as Inner, LogIndex, Micros, PutOptions, ReadOptions,
     Transaction as Sent, Wait,
 };
-use quorate_trail::AppendOptions;
+use quorate_trail::{AppendOptions, Route};
 
 use crate::answers;
 use crate::calls::Call;
@@ -22,6 +22,7 @@ use crate::transaction::Transaction;
 pub(crate) struct Ledger {
     connection: Arc<Connection>,
     name: String,
+    is_single: bool,
     is_for_verdicts: bool,
 }
 
@@ -59,8 +60,8 @@ fn with_options(mut sent: Sent, (idempotency_key, timeout, certified, _): Commit
 }
 
 impl Ledger {
-    pub(crate) const fn new(connection: Arc<Connection>, name: String) -> Self {
-        Self { connection, name, is_for_verdicts: false }
+    pub(crate) const fn new(connection: Arc<Connection>, name: String, is_single: bool) -> Self {
+        Self { connection, name, is_single, is_for_verdicts: false }
     }
 
     pub(crate) fn client(&self, py: Python<'_>) -> PyResult<Client> {
@@ -73,6 +74,7 @@ impl Ledger {
 
     pub(crate) fn open(&self, py: Python<'_>) -> PyResult<Inner> {
         let ledger = self.connection.ledger(py, &self.name)?;
+        let ledger = if self.is_single { ledger.single_ledger() } else { ledger };
         Ok(if self.is_for_verdicts { ledger.for_verdicts() } else { ledger })
     }
 }
@@ -81,7 +83,12 @@ impl Ledger {
 impl Ledger {
     /// The same ledger, with the client's age limit on reads of the present.
     fn for_verdicts(&self) -> Self {
-        Self { connection: Arc::clone(&self.connection), name: self.name.clone(), is_for_verdicts: true }
+        Self {
+            connection: Arc::clone(&self.connection),
+            name: self.name.clone(),
+            is_for_verdicts: true,
+            ..*self
+        }
     }
 
     fn get(&self, py: Python<'_>, key: &[u8], reading: Reading) -> PyResult<Call> {
@@ -123,7 +130,11 @@ impl Ledger {
         content_type: Option<String>,
         committing: Committing,
     ) -> PyResult<Call> {
-        let route = self.connection.route(py, &self.name)?;
+        let route = if self.is_single {
+            Route::new(&self.open(py)?)
+        } else {
+            self.connection.route(py, &self.name)?
+        };
         let (idempotency_key, timeout, certified, wants_receipt) = committing;
         let options = AppendOptions {
             put: PutOptions { content_type, ..PutOptions::new() },

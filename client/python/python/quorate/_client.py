@@ -114,10 +114,14 @@ class Client(Connection):
         if error is None:
             flush.wait()
 
-    def ledger(self, name: str | None = None) -> Ledger:
-        """Return a ledger, by default ``QUORATE_LEDGER``, the context's or ``default``. A call checks the name."""
+    def ledger(self, name: str | None = None, *, single_ledger: bool = False) -> Ledger:
+        """Return a ledger, by default ``QUORATE_LEDGER``, the context's or ``default``. A call checks the name.
+
+        Under the name of a rotated trail, `Ledger.append` writes to the current ledger, and reads raise `RejectedError`
+        with the reason ``trail_rotated``. With ``single_ledger``, the name means the first ledger alone.
+        """
         name = _native.default_ledger(self._saved_ledger) if name is None else name
-        return Ledger(self._native.ledger(name), name)
+        return Ledger(self._native.ledger(name, single_ledger), name)
 
     def create_ledger(self, name: str) -> Ledger:
         """Create a ledger.

@@ -55,10 +55,10 @@ class Client(Connection):
         if error is None:
             await flush.start()
 
-    def ledger(self, name: str | None = None) -> Ledger:
+    def ledger(self, name: str | None = None, *, single_ledger: bool = False) -> Ledger:
         """As `quorate.Client.ledger`."""
         name = _native.default_ledger(self._saved_ledger) if name is None else name
-        return Ledger(self._native.ledger(name), name)
+        return Ledger(self._native.ledger(name, single_ledger), name)
 
     async def create_ledger(self, name: str) -> Ledger:
         """As `quorate.Client.create_ledger`."""
