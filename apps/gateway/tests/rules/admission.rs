@@ -20,6 +20,7 @@ use crate::mock::Mock;
 const TOKEN: &str = "the-token-of-the-api-server";
 
 pub(crate) struct Fixture {
+    pub(crate) cluster: MemoryCluster,
     pub(crate) gateway: Server,
     pub(crate) notary: Notary,
     pub(crate) registry: Mock,
@@ -71,6 +72,7 @@ impl Fixture {
         Self {
             gateway,
             notary: Notary::new(cluster.ledger().await),
+            cluster,
             registry,
             kubernetes,
             account,

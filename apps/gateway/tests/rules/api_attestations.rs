@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::harness::Server;
 
-fn statement(run: u32) -> String {
+pub(crate) fn statement(run: u32) -> String {
     let subject = json!([{"digest": {"sha256": sha256(&[b"app"]).to_string()}}]);
     json!({"_type": "https://in-toto.io/Statement/v1", "predicateType": "https://example.org/built", "subject": subject, "predicate": {"run": run}})
         .to_string()

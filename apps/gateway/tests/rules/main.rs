@@ -18,3 +18,4 @@ mod otlp;
 mod ranges;
 mod rekor;
 mod routing;
+mod trail_name;

@@ -21,7 +21,7 @@ async fn start() -> (Server, KeyPair) {
     (serve(&cluster, directory.path()).await, signer)
 }
 
-async fn create_log(cluster: &MemoryCluster, directory: &Path) -> KeyPair {
+pub(crate) async fn create_log(cluster: &MemoryCluster, directory: &Path) -> KeyPair {
     let setup = Setup { url: "http://127.0.0.1".to_owned(), directory: directory.into(), ..Setup::default() };
     let log = setup.run(&cluster.client(), "default").await.unwrap();
     let signer = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
@@ -30,7 +30,7 @@ async fn create_log(cluster: &MemoryCluster, directory: &Path) -> KeyPair {
     signer
 }
 
-async fn serve(cluster: &MemoryCluster, directory: &Path) -> Server {
+pub(crate) async fn serve(cluster: &MemoryCluster, directory: &Path) -> Server {
     let path = directory.join(Setup::KEY);
     let key = SecretKey::from_pem(&std::fs::read(&path).unwrap()).unwrap();
     let log = Some(LogConfig { ledger: "default".to_owned(), key, key_file: Some(path), required: true });
@@ -58,7 +58,7 @@ fn verifier(key: &KeyPair) -> Value {
     json!({"keyDetails": "PKIX_ECDSA_P256_SHA_256", "publicKey": {"rawBytes": BASE64_STANDARD.encode(key.subject_public_key_info())}})
 }
 
-fn hashed(key: &KeyPair) -> Value {
+pub(crate) fn hashed(key: &KeyPair) -> Value {
     let signature =
         json!({"content": BASE64_STANDARD.encode(key.sign(b"app").unwrap()), "verifier": verifier(key)});
     json!({"hashedRekordRequestV002": {"digest": sha256(&[b"app"]).to_base64(), "signature": signature}})
