@@ -145,6 +145,7 @@ paths:
       parameters:
         - $ref: "#/components/parameters/ledger"
         - $ref: "#/components/parameters/index"
+        - $ref: "#/components/parameters/singleLedger"
       responses:
         "200":
           description: The transaction.
@@ -166,6 +167,7 @@ paths:
       parameters:
         - $ref: "#/components/parameters/ledger"
         - $ref: "#/components/parameters/index"
+        - $ref: "#/components/parameters/singleLedger"
       responses:
         "200":
           description: A file that `quorate verify` checks offline, without trusting the gateway.

@@ -26,7 +26,7 @@ pub(crate) struct LocalCopy {
 pub(crate) struct SourceArgs {
     /// Leave out the ledgers of a trail that were rotated before this time: 2026-12-01, 2026-12-01T09:30:00+01:00, or 90d for
     /// 90 days ago
-    #[arg(long, value_name = "TIME", value_parser = parse_since, conflicts_with = "single_ledger")]
+    #[arg(long, value_name = "TIME", value_parser = parse_since)]
     since: Option<Micros>,
 
     #[command(flatten)]
@@ -70,7 +70,7 @@ impl LocalCopy {
         }
         // No file is created for a mistyped name. The checkpoint of a dropped ledger would need its archive.
         if !session.ledger.dropped().await.is_ok_and(|record| record.is_some()) {
-            session.ledger.checkpoint(CheckpointOptions::latest()).await?;
+            session.ledger.single_ledger().checkpoint(CheckpointOptions::latest()).await?;
         }
         let directory = directory()?;
         warn_of_predecessors(session, &directory).await?;

@@ -384,9 +384,14 @@ fn authority_advice(error: &ClientError) -> Option<&'static str> {
     }
 }
 
+const LEDGERS: &str = "`quorate ledger list` lists the ledgers; `quorate ledger create NAME` creates one";
+
+/// The advice for a command that reads one ledger, and was given the name of a rotated trail.
+const ROTATED: &str = "`quorate events` and `quorate sql` read the whole trail; `quorate trail show NAME` lists its ledgers, \
+    of which --ledger selects a later one, and --single-ledger the first";
+
 /// The exit code for an error of the client, and what to try next.
 fn client_advice(error: &ClientError) -> (Exit, &'static str) {
-    const LEDGERS: &str = "`quorate ledger list` lists the ledgers; `quorate ledger create NAME` creates one";
     const DROPPED: &str =
         "get, history, scan, tx, events and export read it from its archive; nothing can change it";
     const CLOCKS: &str = "`quorate doctor` compares this machine's clock with those of the nodes; set the one that is \
@@ -397,6 +402,7 @@ fn client_advice(error: &ClientError) -> (Exit, &'static str) {
         }
         ClientError::Rejected(why) if why.reason == "unknown_ledger" => (Exit::NotFound, LEDGERS),
         error if error.is_dropped() => (Exit::Frozen, DROPPED),
+        error if error.is_rotated() => (Exit::Usage, ROTATED),
         error if let Some(next) = authority_advice(error) => (Exit::Error, next),
         error if error.is_missing_from_archive() => (
             Exit::Error,

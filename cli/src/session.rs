@@ -31,7 +31,7 @@ const MAX_LISTED_CONTACTS: usize = 10;
 pub(crate) struct Session {
     pub(crate) client: Client,
     pub(crate) trust: Arc<dyn TrustStore>,
-    /// The selected ledger.
+    /// The selected ledger. Its reads refuse the name of a rotated trail, unless `--single-ledger` is given.
     pub(crate) ledger: Ledger,
     pub(crate) ledger_name: String,
     /// Whether a flag, a variable or the context names that ledger. If not, it is `default`.
@@ -149,10 +149,10 @@ impl Session {
             .with_observer(Reporter::new(self.output))
     }
 
-    /// The same client, with another ledger selected.
+    /// The same client, with another single ledger selected.
     pub(crate) fn for_ledger(&self, name: &str) -> Self {
         let (client, trust) = (self.client.clone(), Arc::clone(&self.trust));
-        let (ledger, ledger_name) = (client.ledger(name), name.to_owned());
+        let (ledger, ledger_name) = (client.ledger(name).single_ledger(), name.to_owned());
         Self {
             client,
             trust,
@@ -201,6 +201,7 @@ impl Session {
         let ledger_name = global.ledger_name()?.to_string();
         verbose::log(&format!("ledger: {ledger_name}"));
         let ledger = client.ledger(&ledger_name);
+        let ledger = if global.single_ledger { ledger.single_ledger() } else { ledger };
         let is_ledger_chosen = settings.ledger.is_some();
         Ok(Self { client, trust, ledger, ledger_name, is_ledger_chosen, output, verify: !global.no_verify })
     }

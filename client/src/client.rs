@@ -11,6 +11,7 @@ use crate::error::Error;
 use crate::expiry::ExpiringCredential;
 use crate::membership::Membership;
 use crate::session::{LedgerState, Shared};
+use crate::trust::{ReadOnlyTrust, TrustStore};
 
 /// A client of one cluster.
 ///
@@ -19,8 +20,12 @@ use crate::session::{LedgerState, Shared};
 pub struct Client {
     pub(crate) shared: Arc<Shared>,
     /// The ledgers used so far.
-    ledgers: Arc<Mutex<BTreeMap<LedgerName, Arc<LedgerState>>>>,
+    ledgers: UsedLedgers,
+    /// Those of the [auxiliary](Client::auxiliary) client; `None` in that client itself.
+    auxiliary: Option<UsedLedgers>,
 }
+
+type UsedLedgers = Arc<Mutex<BTreeMap<LedgerName, Arc<LedgerState>>>>;
 
 impl Client {
     pub(crate) fn new(shared: Shared) -> Self {
@@ -29,7 +34,18 @@ impl Client {
 
     /// A client with the same connections and trust store, which has used no ledger yet.
     pub(crate) fn sharing(shared: Arc<Shared>) -> Self {
-        Self { shared, ledgers: Arc::default() }
+        Self { shared, ledgers: Arc::default(), auxiliary: Some(Arc::default()) }
+    }
+
+    /// The client that checks for rotations beside every read. That must add no requirement to the read, so it starts from the trust
+    /// store without changing it, needs no outside witnesses, and does not compare the replicas.
+    pub(crate) fn auxiliary(&self) -> Self {
+        let ledgers = Arc::clone(self.auxiliary.as_ref().unwrap_or(&self.ledgers));
+        Self { shared: Arc::clone(&self.shared), ledgers, auxiliary: None }
+    }
+
+    pub(crate) const fn is_auxiliary(&self) -> bool {
+        self.auxiliary.is_none()
     }
 
     /// The policy in use: the one that the client was given or, if the cluster has replaced replicas since, the same
@@ -117,8 +133,15 @@ impl Client {
             return Arc::clone(state);
         }
         let earlier = ledgers.get(name).map(Arc::as_ref);
-        let state = Arc::new(LedgerState::new(name, policy, membership, Arc::clone(&self.shared), earlier));
-        state.cross_check_on_schedule();
+        let (shared, store) = (Arc::clone(&self.shared), Arc::clone(&self.shared.trust));
+        let trust: (Arc<dyn TrustStore>, bool) = match self.is_auxiliary() {
+            true => (Arc::new(ReadOnlyTrust::over(store)), true),
+            false => (store, !shared.settings.known_only),
+        };
+        let state = Arc::new(LedgerState::new(name, policy, membership, shared, trust, earlier));
+        if !self.is_auxiliary() {
+            state.cross_check_on_schedule();
+        }
         ledgers.insert(name.clone(), Arc::clone(&state));
         state
     }

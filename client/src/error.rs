@@ -27,6 +27,7 @@ pub enum Error {
     },
     /// The cluster rejected the request, on all replicas alike. Nothing was written. Calls on a dropped ledger fail
     /// like this too ([`Error::is_dropped`]), and with the reason `archive_unreadable` if its archive cannot be read.
+    /// So do reads under the name of a rotated trail ([`Error::is_rotated`]).
     #[error(transparent)]
     Rejected(Box<Rejection>),
     /// The ledger is frozen: it accepts no writes until it is thawed, but can still be read. Nothing was written. Like
@@ -300,6 +301,7 @@ const DENIED: &str = "denied";
 
 const DROPPED: &str = "ledger_dropped";
 const MISSING_FROM_ARCHIVE: &str = "archive_lacks_value";
+const ROTATED: &str = "trail_rotated";
 const SEALED: &str = "sealed";
 const AMENDMENT_REQUIRED: &str = "amendment_required";
 /// The reason with which a hardened cluster rejects an unsigned call.
@@ -311,6 +313,13 @@ impl Error {
     #[must_use]
     pub fn is_dropped(&self) -> bool {
         matches!(self, Self::Rejected(why) if why.reason == DROPPED)
+    }
+
+    /// Whether a read failed because its handle has the name of a trail that now has several ledgers. `quorate-trail` lists them, and
+    /// [`Ledger::single_ledger`](crate::Ledger::single_ledger) reads the first.
+    #[must_use]
+    pub fn is_rotated(&self) -> bool {
+        self.is_rejection(ROTATED)
     }
 
     /// Whether a read of a key failed because the archive of a dropped ledger lacks a value that the ledger itself does not erase.
@@ -342,6 +351,14 @@ impl Error {
 
     pub(crate) fn dropped(ledger: &DroppedLedger) -> Self {
         Self::rejected(DROPPED, "ledger", ledger.to_string())
+    }
+
+    pub(crate) fn rotated(trail: &str) -> Self {
+        let message = format!(
+            "{trail} is a trail of several ledgers, and this call reads only one; name a later ledger of the trail, or ask for the \
+             first as a single ledger"
+        );
+        Self::rejected(ROTATED, "ledger", message)
     }
 
     /// Whether the cluster rejected the call for this reason.

@@ -1,7 +1,8 @@
 //! The handle on one ledger, which all calls on it are made on.
 //!
 //! The policy of a ledger may need its log key from the registry in `_system`, and replicas may be replaced while a
-//! call is under way. This module deals with both, so that the calls do not have to.
+//! call is under way. Its name may also come to stand for a trail of several ledgers. This module deals with all three, so that the
+//! calls do not have to.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -13,11 +14,13 @@ use quorate_core::note::SignedNote;
 use quorate_core::policy::Policy;
 use quorate_core::position::TreeSize;
 use quorate_core::state_tree::Query;
+use quorate_core::trail;
 use quorate_proto::convert::CheckpointParts;
 use quorate_proto::v1;
 use quorate_verifier::registry::{self, LedgerRecord};
 
 use crate::client::Client;
+use crate::demands::without_outside_witnesses;
 use crate::error::{ConfigError, Distrust, Error};
 use crate::options::{ReadLimits, ReadOptions};
 use crate::read_set::ReadSet;
@@ -25,11 +28,15 @@ use crate::session::{Accepted, LedgerState, Session};
 use crate::transport::Replica;
 
 /// A ledger of a cluster. It is cheap to make and to clone.
+///
+/// If its name is that of a trail (`docs/trails.md`), reads [fail](Error::is_rotated) within a second of the first rotation, because
+/// the first ledger would prove that later writes do not exist. Writes fail with [`Error::Frozen`].
 #[derive(Debug, Clone)]
 pub struct Ledger {
     client: Client,
     name: Arc<str>,
     pub(crate) limits: ReadLimits,
+    is_single: bool,
     reads: Option<ReadSet>,
     /// The state that the last call used.
     state: Arc<Mutex<Option<Arc<LedgerState>>>>,
@@ -39,9 +46,12 @@ impl Client {
     /// Returns a ledger of the cluster. The first call on it checks the name.
     #[must_use]
     pub fn ledger(&self, name: impl Into<String>) -> Ledger {
+        let name: Arc<str> = name.into().into();
         Ledger {
             client: self.clone(),
-            name: name.into().into(),
+            // An offline client has only one archive, and no `_system`.
+            is_single: !trail::is_name(&name) || self.is_offline(),
+            name,
             limits: ReadLimits::default(),
             reads: None,
             state: Arc::default(),
@@ -53,6 +63,11 @@ impl Client {
     async fn policy_for(&self, name: &LedgerName) -> Result<Arc<Policy>, Error> {
         let own = self.policy();
         let origin = self.cluster().ledger(name).to_string();
+        if self.is_auxiliary()
+            && let Some(of_nodes) = without_outside_witnesses(&own, self.cluster())?
+        {
+            return Ok(Arc::new(of_nodes));
+        }
         if own.log(&origin).is_some() {
             return Ok(own);
         }
@@ -118,6 +133,19 @@ impl Ledger {
         &self.client
     }
 
+    /// Returns a handle that means this one ledger, even if it is the first of a rotated trail.
+    #[must_use]
+    pub fn single_ledger(&self) -> Self {
+        Self { is_single: true, ..self.clone() }
+    }
+
+    /// Whether the handle can only mean one ledger: it comes from [`Ledger::single_ledger`], no trail can have its name, or its client
+    /// is offline.
+    #[must_use]
+    pub const fn is_single_ledger(&self) -> bool {
+        self.is_single
+    }
+
     /// Returns a handle that adds everything that is read through it, or through a handle derived from it, to `reads`.
     #[must_use]
     pub fn recording(&self, reads: &ReadSet) -> Self {
@@ -157,15 +185,30 @@ impl Ledger {
         Ok(state)
     }
 
-    /// Begins a call. Fails if the replicas have to agree and do not.
+    /// Begins a call that any replica can serve from its own state.
     pub(crate) async fn begin(&self, timeout: Option<Duration>) -> Result<Session, Error> {
+        self.begin_call(None, timeout).await
+    }
+
+    /// Begins a call that is as fresh as these options require.
+    pub(crate) async fn begin_read(&self, options: ReadOptions) -> Result<Session, Error> {
+        self.begin_call(Some(options), options.timeout).await
+    }
+
+    /// Fails if the replicas have to agree and do not.
+    async fn begin_call(
+        &self,
+        read: Option<ReadOptions>,
+        timeout: Option<Duration>,
+    ) -> Result<Session, Error> {
         let state = self.state().await?;
-        let agreement = state.shared.settings.agreement;
+        let agreement = state.shared.settings.agreement.filter(|_| !self.client.is_auxiliary());
         if let Some(agreement) = agreement.filter(|agreement| agreement.is_required) {
             state.cross_check(&agreement).await?.check()?;
         }
         let mut session = state.begin(timeout).await?;
         session.limits = self.limits;
+        session.rotation = self.check_rotation(&state, read, timeout)?;
         Ok(session)
     }
 }

@@ -185,6 +185,8 @@ pub(crate) struct ReadLimits {
     pub(crate) max_age: Option<Duration>,
     /// Replaces the client's default.
     pub(crate) consistency: Option<Consistency>,
+    /// Whether `max_age` also replaces the client's limit for all reads.
+    pub(crate) ignores_freshness: bool,
 }
 
 /// The settings of a client that its calls use.

@@ -10,7 +10,7 @@ use quorate_core::checkpoint::Checkpoint;
 use quorate_core::hash::Hash;
 use quorate_core::name::{ClusterOrigin, LedgerName, Origin};
 use quorate_core::note::{OpenedNote, SignedNote};
-use quorate_core::policy::{CertifiedCheckpoint, MAX_CLOCK_SKEW_S, Policy, PolicyError, Witness};
+use quorate_core::policy::{CertifiedCheckpoint, Policy, PolicyError};
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_core::proof::consistency;
 use quorate_core::restore::RestoreRecord;
@@ -22,10 +22,12 @@ use tokio::sync::Mutex;
 
 use crate::archive::{Archives, FromArchive};
 use crate::credentials::Identity;
+use crate::demands::Demands;
 use crate::error::{Distrust, Error, OrUntrusted as _, Outcome};
 use crate::membership::{Membership, MembershipTracker, SLOW_CALL};
 use crate::options::{Consistency, ReadLimits, ReadOptions, Settings};
 use crate::policy_files::have_same_replicas;
+use crate::rotation_checks::{RotationCheck, RotationChecks};
 use crate::routing::{Answered, Replicas};
 use crate::shared_gets::SharedGets;
 use crate::transport::{Replica, Route, Rpc};
@@ -68,33 +70,13 @@ pub(crate) struct LedgerState {
     /// which a replica can put off. The states for all memberships share it.
     pub(crate) seen: Arc<AtomicU64>,
     pub(crate) gets: SharedGets,
+    /// The states for all memberships share these too.
+    pub(crate) rotation: Arc<RotationChecks>,
     /// Whether the ledger was dropped and its archive is open, so that requests go there at once.
     pub(crate) is_archived: AtomicBool,
     demands: Demands,
     pub(crate) notes: NoteCache,
     trust: TrustState,
-}
-
-/// The cosignatures that a policy makes each request ask for.
-#[derive(Debug)]
-struct Demands {
-    cosigners: u32,
-    /// The key ids of the outside witnesses that count.
-    witnesses: Vec<u32>,
-    /// How many of them are required in any case.
-    min_witnesses: u32,
-}
-
-impl Demands {
-    fn of(policy: &Policy, cluster: &ClusterOrigin) -> Self {
-        let is_outside = |witness: &Witness| cluster.node_of(witness.key().name()).is_none();
-        let counted = policy.counted_witnesses().filter(|witness| is_outside(witness));
-        Self {
-            cosigners: u32::try_from(policy.threshold()).unwrap_or(u32::MAX),
-            witnesses: counted.map(|witness| u32::from_be_bytes(*witness.key().id().as_bytes())).collect(),
-            min_witnesses: u32::try_from(policy.least_of(is_outside)).unwrap_or(u32::MAX),
-        }
-    }
 }
 
 impl LedgerState {
@@ -103,13 +85,12 @@ impl LedgerState {
         policy: Arc<Policy>,
         membership: &Membership,
         shared: Arc<Shared>,
+        (store, allows_first_contact): (Arc<dyn TrustStore>, bool),
         earlier: Option<&Self>,
     ) -> Self {
         let origin = shared.cluster.ledger(name);
         let keys = policy.keys().iter().chain(&membership.earlier_keys).cloned().collect();
-        let allows_first_contact = !shared.settings.known_only;
-        let trust =
-            TrustState::new(origin.to_string(), keys, Arc::clone(&shared.trust), allows_first_contact);
+        let trust = TrustState::new(origin.to_string(), keys, store, allows_first_contact);
         // A new policy file for the same replicas does not undo a fork that they signed.
         let of_same_replicas =
             earlier.filter(|earlier| have_same_replicas(&earlier.policy, &policy, &shared.cluster));
@@ -128,6 +109,7 @@ impl LedgerState {
             cross_check: Mutex::default(),
             seen: earlier.map(|earlier| Arc::clone(&earlier.seen)).unwrap_or_default(),
             gets: SharedGets::default(),
+            rotation: earlier.map(|earlier| Arc::clone(&earlier.rotation)).unwrap_or_default(),
         }
     }
 
@@ -144,6 +126,7 @@ impl LedgerState {
             seen,
             deadline,
             limits: ReadLimits::default(),
+            rotation: None,
         })
     }
 
@@ -270,6 +253,8 @@ pub(crate) struct Session {
     pub(crate) identity: Arc<Identity>,
     pub(crate) deadline: Deadline,
     pub(crate) limits: ReadLimits,
+    /// The call has no result before this has passed.
+    pub(crate) rotation: Option<RotationCheck>,
     pub(crate) trusted: Option<Arc<OpenedNote>>,
     seen: TreeSize,
 }
@@ -321,10 +306,21 @@ impl Session {
             return self.state.call_dropped(request, None).await;
         }
         let refusal = match self.ask_replicas(request, wait).await {
-            Err(refusal) if refusal.is_dropped() => refusal,
+            Err(refusal) => refusal,
             answered => return answered,
         };
-        self.state.call_dropped(request, Some(refusal)).await
+        // What the first ledger of a trail lacks, a later one may have.
+        match self.confirm_unrotated().await {
+            Err(rotated) if rotated.is_rotated() => Err(rotated),
+            _ if refusal.is_dropped() => self.state.call_dropped(request, Some(refusal)).await,
+            _ => Err(refusal),
+        }
+    }
+
+    pub(crate) async fn confirm_unrotated(&self) -> Result<(), Error> {
+        let Some(check) = self.rotation.clone() else { return Ok(()) };
+        // Boxed to keep the future of every call small.
+        Box::pin(check.outcome(self.deadline)).await
     }
 
     /// If the cluster has shrunk, it may refuse the number of cosignatures that the old policy requires, or wait for them in
@@ -382,7 +378,7 @@ impl Session {
         options.to_wire(self.consistency(options), self.trusted_size(), min_cosigners, witnesses)
     }
 
-    fn consistency(&self, options: ReadOptions) -> Consistency {
+    pub(crate) fn consistency(&self, options: ReadOptions) -> Consistency {
         options.consistency.or(self.limits.consistency).unwrap_or(self.state.shared.settings.consistency)
     }
 
@@ -466,7 +462,7 @@ impl Session {
         state.seen.fetch_max(certified.checkpoint().size.get(), Ordering::AcqRel);
         let discounted = state.policy.discount_future_times(&certified, clock::now().as_secs());
         let certified = discounted.map_or(certified, Arc::new);
-        Ok(Accepted { checkpoint: AnswerCheckpoint { certified, commit: parts.commit }, position })
+        Ok(Accepted { checkpoint: AnswerCheckpoint::new(certified, parts.commit), position })
     }
 
     /// A fork remains a fork after one of its signers is convicted, because this client may be on the wrong side of it.
@@ -488,29 +484,6 @@ impl Session {
             }
             None => error.into(),
         }
-    }
-
-    /// Checks that the answer to a read is as fresh as requested.
-    pub(crate) fn check_age(
-        &self,
-        certified: &CertifiedCheckpoint,
-        options: ReadOptions,
-    ) -> Result<(), Distrust> {
-        if options.at.is_some() {
-            return Ok(());
-        }
-        let bound = match self.consistency(options) {
-            Consistency::MaxStaleness(bound) => Some(bound),
-            Consistency::Linearizable => {
-                let (trusted, got) = (self.least_size(), certified.checkpoint().size);
-                if got < trusted {
-                    return Err(Distrust::OlderThanTrusted { trusted, got });
-                }
-                self.state.shared.settings.freshness
-            }
-        };
-        let strictest = bound.into_iter().chain(self.limits.max_age).min();
-        strictest.map_or(Ok(()), |bound| check_fresh(&self.state.policy, certified, bound))
     }
 
     /// Asks for the leaf at the log index that a read is as of. It is verified with the rest of the answer.
@@ -555,6 +528,11 @@ impl Session {
 
     /// Ends a call whose answer was verified. The new trusted checkpoint is stored before the caller sees the answer.
     pub(crate) async fn finish(&self, accepted: &Accepted) -> Result<(), Error> {
+        self.save(accepted).await?;
+        self.confirm_unrotated().await
+    }
+
+    async fn save(&self, accepted: &Accepted) -> Result<(), Error> {
         let state = &self.state;
         if accepted.position != ChainPosition::Unlinked {
             let size = accepted.checkpoint.certified.checkpoint().size;
@@ -566,27 +544,5 @@ impl Session {
         }
         state.flush_in_background();
         Ok(())
-    }
-}
-
-/// Checks that a quorum has cosigned at most `bound` ago, by this machine's clock. Future-dated cosignatures do not count.
-pub(crate) fn check_fresh(
-    policy: &Policy,
-    certified: &CertifiedCheckpoint,
-    bound: Duration,
-) -> Result<(), Distrust> {
-    if certified.kth_newest_time().is_none() {
-        return Ok(());
-    }
-    let now = clock::now().as_secs();
-    // A longer limit is how users allow for a wrong clock, which may be wrong in either direction.
-    let latest = now.saturating_add(bound.as_secs().max(MAX_CLOCK_SKEW_S));
-    let signed = policy.quorum_time_until(certified, latest).ok_or(Distrust::FUTURE_DATED)?;
-    // Cosignatures carry whole seconds: one made within this second may look a second old.
-    let age_secs = now.saturating_sub(signed);
-    let allowed_secs = bound.as_secs().saturating_add(1);
-    match age_secs > allowed_secs {
-        true => Err(Distrust::NotFresh { age_secs, allowed_secs }),
-        false => Ok(()),
     }
 }

@@ -332,7 +332,7 @@ impl LedgerAudit {
         report: &impl Fn(Event<'_>),
     ) -> Result<Self, ServiceError> {
         let (directory, bounds) = (&config.directory, config.bounds);
-        let ledger = client.ledger(name.as_str());
+        let ledger = client.ledger(name.as_str()).single_ledger();
         let log_key = log_key_of(&ledger, name).await?;
         let (origin, label) = (log_key.name().to_owned(), opaque_label(&log_key));
         let witness = witness_key::load(directory)?.map(Witness::new);

@@ -127,7 +127,7 @@ impl SignatureCheck {
             return Ok(());
         }
         drop(history);
-        let subscription = self.client.ledger(ledger.as_str()).subscribe(position.next);
+        let subscription = self.client.ledger(ledger.as_str()).single_ledger().subscribe(position.next);
         let (mut segments, mut noted) =
             (subscription.patience(PATIENCE).segments_with_meta(), Instant::now());
         while let Some((segment, metas)) = segments.try_next().await? {

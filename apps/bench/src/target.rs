@@ -51,7 +51,8 @@ impl<'a> Target<'a> {
             Some(_) => create_missing(control, &names).await?,
             None => {}
         }
-        let handles = |client: &Client| names.iter().map(|name| client.ledger(name.as_str())).collect();
+        let handles =
+            |client: &Client| names.iter().map(|name| client.ledger(name.as_str()).single_ledger()).collect();
         let is_spread = ledgers.is_some();
         let ledgers: Vec<Arc<[Ledger]>> = connections.iter().map(handles).collect();
         // Each connection reads a ledger's key from the registry once. With many ledgers, that would last into the measurement.

@@ -98,6 +98,9 @@ impl Error {
                 "a node sent a false response, or the trust policy is wrong; run `quorate status`"
             }
             Rule::MaxAge => "check this machine's clock, and run `quorate status`",
+            _ if matches!(self, Self::Client(error) if error.is_rotated()) => {
+                "verdicts do not follow a rotation, so keep the records of artifacts in a ledger that is not a trail"
+            }
             _ => {
                 "check the gate's ledger, and that its key has the role reader there. A policy that accepts Sigstore signers, as an \
                  attestation without `authors` does, needs the same for their log"

@@ -94,7 +94,9 @@ impl Gate {
         };
         let mut may_reuse =
             failure.as_ref().is_some_and(|it| it.rule() == Rule::Unavailable) && !deadline.has_passed();
-        if may_reuse
+        // Break-glass must still stop what the first ledger of a trail refuses.
+        let is_rotated = matches!(&failure, Some(Error::Client(error)) if error.is_rotated());
+        if (may_reuse || is_rotated)
             && let Err(contradiction) = self.recheck(&all, &fingerprints, &mut decisions, deadline).await
         {
             failure = Some(contradiction);
@@ -227,8 +229,12 @@ impl Gate {
         }
         let artifacts: Vec<_> = open.iter().map(|at| artifacts[*at].clone()).collect();
         let mut decided: Vec<_> = artifacts.iter().map(Decision::new).collect();
+        // Only refusals count here, and a node must not be able to hide one by failing the check for a rotation.
         let of_any_age = |ledger: &Ledger| {
-            ledger.with_max_age(Duration::MAX).with_consistency(Consistency::MaxStaleness(Duration::MAX))
+            ledger
+                .single_ledger()
+                .with_max_age(Duration::MAX)
+                .with_consistency(Consistency::MaxStaleness(Duration::MAX))
         };
         let ledger = of_any_age(&self.ledger);
         let log = self.log.as_ref().map(of_any_age);

@@ -44,7 +44,7 @@ impl Mirror {
     /// `rows` is the condition that selects the rows of the ledger.
     async fn check_ledger(&mut self, client: &Client, status: &Status, rows: &str) -> Result<(), Error> {
         let Some(seen) = self.seen_elsewhere(client, status, rows).await? else { return Ok(()) };
-        let ledger = client.ledger(&status.ledger);
+        let ledger = client.ledger(&status.ledger).single_ledger();
         if dropped(&ledger).await?.is_some_and(|record| *record.frontier() == status.tree) {
             return Ok(());
         }

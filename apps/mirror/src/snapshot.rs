@@ -26,6 +26,7 @@ impl Mirror {
     /// # Errors
     /// As [`Mirror::update`].
     pub async fn snapshot(self, ledger: &Ledger, progress: &dyn Fn(u64, u64)) -> Result<Snapshot, Error> {
+        ledger.require_unrotated().await?;
         let mut snapshot = self.snapshot_trail(&mut Source::single(ledger), progress).await?;
         // Callers report the size of this ledger, for which the checkpoint of `_system` is no substitute.
         if !snapshot.updated.checkpoint.checkpoint().origin.ends_with(&format!("/{}", ledger.name())) {

@@ -63,6 +63,7 @@ impl Mirror {
     /// # Errors
     /// [`Error`]. The batches that were committed before the error remain valid.
     pub async fn update(&mut self, ledger: &Ledger, progress: &dyn Fn(u64, u64)) -> Result<Updated, Error> {
+        ledger.require_unrotated().await?;
         self.update_trail(&mut Source::single(ledger), progress).await
     }
 

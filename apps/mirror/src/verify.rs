@@ -60,6 +60,7 @@ impl Mirror {
     /// # Errors
     /// [`Error::Modified`] or [`Error::Diverged`] if it differs from the ledger.
     pub async fn verify(&mut self, ledger: &Ledger) -> Result<Verified, Error> {
+        ledger.require_unrotated().await?;
         self.verify_trail(&Source::single(ledger)).await
     }
 

@@ -72,8 +72,10 @@ impl Trail {
         }
         let member = self.members().iter().find(|member| member.ledger.name() == stored.ledger);
         // The trail may have been rotated again since it was read.
-        let ledger =
-            member.map_or_else(|| self.client().ledger(&stored.ledger), |member| member.ledger.clone());
+        let ledger = member.map_or_else(
+            || self.client().ledger(&stored.ledger).single_ledger(),
+            |member| member.ledger.clone(),
+        );
         Ok(Carried::Found(CarriedPosition {
             ledger,
             index: LogIndex::new(stored.index),

@@ -26,5 +26,6 @@ pub use erasures::{Erasures, EventRef};
 pub use error::Error;
 pub use handover::{Carried, CarriedPosition, MAX_POSITION_BYTES, complete_rotations};
 pub use link::Link;
+pub use quorate_client::Rotation;
 pub use route::Route;
-pub use trail::{Member, Rotation, Trail, rotation_of};
+pub use trail::{Member, Trail, rotation_of};

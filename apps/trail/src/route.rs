@@ -1,45 +1,24 @@
 //! Tells writers which ledger of a trail takes their writes.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use quorate_client::{Error, Ledger};
 use tokio::sync::Mutex;
-use tokio::time::Instant;
 
-use crate::names;
-use crate::trail::{Trail, rotation_of};
+use crate::trail::Trail;
 
 /// A writer's view of a trail. It is read once, and again only when a ledger refuses a write. Clones share it.
 #[derive(Debug, Clone)]
 pub struct Route {
     first: Ledger,
     known: Arc<Mutex<Option<Trail>>>,
-    /// When the first ledger was last shown to be the only one.
-    single_at: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Route {
     /// Makes no call.
     #[must_use]
     pub fn new(first: &Ledger) -> Self {
-        Self { first: first.clone(), known: Arc::default(), single_at: Arc::default() }
-    }
-
-    /// Whether the name now stands for more than one ledger. A negative result is reused for `max_age`.
-    ///
-    /// # Errors
-    /// As [`Trail::open`].
-    pub async fn is_rotated(&self, max_age: Duration) -> Result<bool, Error> {
-        let (name, asked_at) = (self.first.name(), Instant::now());
-        if names::check(name).is_err()
-            || self.single_at.lock().await.is_some_and(|time| time.elapsed() < max_age)
-        {
-            return Ok(false);
-        }
-        let is_rotated = Box::pin(rotation_of(self.first.client(), name)).await?.is_some();
-        *self.single_at.lock().await = (!is_rotated).then_some(asked_at);
-        Ok(is_rotated)
+        Self { first: first.clone(), known: Arc::default() }
     }
 
     /// The trail as far as it is known.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures::future::try_join_all;
-use quorate_client::{Client, Error, FreezeChange, Ledger, LogIndex, Micros, TrustError};
+use quorate_client::{Client, Error, Ledger, Micros, Rotation};
 
 use crate::names;
 
@@ -20,6 +20,7 @@ pub struct Trail {
 /// One ledger of a trail.
 #[derive(Debug, Clone)]
 pub struct Member {
+    /// A [single](Ledger::single_ledger) ledger.
     pub ledger: Ledger,
     /// When its predecessor was rotated. `None` for the first ledger.
     pub since: Option<Micros>,
@@ -27,25 +28,14 @@ pub struct Member {
     pub rotation: Option<Rotation>,
 }
 
-/// The freeze that rotated a ledger. A later thaw does not undo it.
-#[derive(Debug, Clone)]
-pub struct Rotation {
-    pub successor: String,
-    pub time: Micros,
-    /// The log index of the freeze in `_system`.
-    pub index: LogIndex,
-}
-
 impl Trail {
-    /// Proves which ledgers follow `first`. A later ledger of a trail, and any name that cannot start one, stands for itself alone.
+    /// Proves which ledgers follow `first`. A [single](Ledger::is_single_ledger) ledger, such as a later one, stands for itself alone.
     /// Whether `first` exists is not checked.
     ///
     /// # Errors
-    /// [`Error`]. A client that cannot read `_system` gets one only if a node claims that the ledger was rotated.
+    /// [`Error`]. A client that cannot read `_system` gets one only if the nodes report a rotation.
     pub async fn open(first: &Ledger) -> Result<Self, Error> {
-        // An offline client has only one archive, and no `_system`.
-        let is_single = names::check(first.name()).is_err() || first.client().is_offline();
-        let mut trail = Self { is_single, ..Self::single(first) };
+        let mut trail = Self { is_single: first.is_single_ledger(), ..Self::single(first) };
         trail.refresh().await?;
         Ok(trail)
     }
@@ -54,7 +44,7 @@ impl Trail {
     #[must_use]
     pub fn single(ledger: &Ledger) -> Self {
         Self {
-            members: vec![Member { ledger: ledger.clone(), since: None, rotation: None }],
+            members: vec![Member { ledger: ledger.single_ledger(), since: None, rotation: None }],
             is_single: true,
         }
     }
@@ -161,34 +151,5 @@ impl Trail {
 /// # Errors
 /// As [`Trail::open`].
 pub async fn rotation_of(client: &Client, ledger: &str) -> Result<Option<Rotation>, Error> {
-    let rotation = |change: FreezeChange| {
-        let successor = names::successor(ledger, &change.reason).filter(|_| change.frozen)?.to_owned();
-        Some(Rotation { successor, time: change.time, index: change.index })
-    };
-    match client.freeze_history(ledger).await {
-        Ok(changes) => Ok(changes.into_iter().find_map(rotation)),
-        // A policy for one ledger has always been enough to use that ledger, and remains so until it is rotated.
-        Err(
-            unproven @ (Error::Config(_)
-            | Error::Denied { .. }
-            | Error::TrustStore(TrustError::FirstContact { .. })),
-        ) => match is_said_to_be_rotated(client, ledger).await {
-            true => Err(unproven),
-            false => Ok(None),
-        },
-        Err(error) => Err(error),
-    }
-}
-
-/// The listing fails if a node denies `_system`, which a lying node can do to any caller. Every node is then asked for its status.
-async fn is_said_to_be_rotated(client: &Client, ledger: &str) -> bool {
-    if let Ok(info) = client.ledger_info(ledger).await {
-        return info.freeze.is_some_and(|freeze| names::successor(ledger, &freeze.reason).is_some());
-    }
-    // A status does not give the reason for a freeze, so any frozen ledger of a trail counts.
-    let control = names::control(names::split(ledger).0);
-    client.status().await.iter().flat_map(|(_, status)| status).any(|status| {
-        status.ledgers.iter().any(|it| it.name == ledger && it.frozen)
-            && status.ledgers.iter().any(|it| it.name == control)
-    })
+    client.rotation_of(ledger).await
 }

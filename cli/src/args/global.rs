@@ -81,6 +81,10 @@ pub(crate) struct Global {
     )]
     pub(crate) ledger: Option<String>,
 
+    /// Use only the ledger that --ledger names, even if it is the first ledger of a rotated trail
+    #[arg(long, global = true)]
+    pub(crate) single_ledger: bool,
+
     /// Output format
     #[arg(
         long,

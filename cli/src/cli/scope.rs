@@ -35,6 +35,8 @@ const SAVED: Names = &[
     "ledger",
 ];
 const LEDGER: Names = &["ledger"];
+/// For reads of the first ledger of a rotated trail. That ledger is frozen, and no gate may rely on it.
+const SINGLE: Names = &["single-ledger"];
 /// For writes to a ledger other than `_system`.
 const AUTHOR: Names = &["as"];
 /// For the reads behind a verdict, or behind a change to one.
@@ -59,18 +61,21 @@ const fn local(options: &'static [Names], commands: Names) -> Uses {
 
 #[rustfmt::skip]
 pub(super) const USES: &[Uses] = &[
-    client(&[LEDGER, NO_VERIFY], &["get", "history", "scan", "status", "top"]),
-    client(&[LEDGER], &[
-        "access add", "access grant", "access revoke", "audit", "checkpoint", "console", "events", "export", "gate apt",
-        "gate packages", "impact", "mirror", "policy export", "policy publish", "sql", "watch",
+    client(&[LEDGER, SINGLE, NO_VERIFY], &["get", "history", "scan"]),
+    client(&[LEDGER, NO_VERIFY], &["status", "top"]),
+    client(&[LEDGER, SINGLE], &[
+        "audit", "checkpoint", "events", "export", "impact", "mirror", "policy export", "policy publish", "sql", "watch",
     ]),
+    client(&[LEDGER], &["access add", "access grant", "access revoke", "console", "gate apt", "gate packages"]),
+    client(&[LEDGER, SINGLE, AUTHOR], &["erase", "tx"]),
     client(&[LEDGER, AUTHOR], &[
-        "append", "delete", "erase", "import csv", "import immudb", "import jsonl", "import qldb", "put", "tx",
+        "append", "delete", "import csv", "import immudb", "import jsonl", "import qldb", "put",
         "bench get", "bench put", "bench verified-get", "bench sweep get", "bench sweep put", "bench sweep verified-get",
     ]),
     client(&[LEDGER, AUTHOR, NO_VERIFY], &["bench mixed", "bench scan", "bench sweep mixed", "bench sweep scan"]),
-    client(&[LEDGER, MAX_AGE], &["authenticate", "doctor", "explain", "list", "verify", "where-used"]),
-    client(&[LEDGER, MAX_AGE, NO_VERIFY], &["advisory list", "advisory show", "inspect"]),
+    client(&[LEDGER, MAX_AGE], &["doctor", "explain"]),
+    client(&[LEDGER, SINGLE, MAX_AGE], &["authenticate", "list", "verify", "where-used"]),
+    client(&[LEDGER, SINGLE, MAX_AGE, NO_VERIFY], &["advisory list", "advisory show", "inspect"]),
     client(&[LEDGER, MAX_AGE, AUTHOR], &[
         "advisory exempt", "advisory import", "advisory withdraw", "attest", "gateway", "notarize", "notary migrate",
         "notary settings", "retract", "sigstore untrust", "unsupport", "untrust",
@@ -134,8 +139,9 @@ pub(super) const DEPENDENCIES: &[Dependency] = &[
     only(&[], &[TRANSPORT, &["max-staleness"]], Without("offline")),
     only(&[], &[&["repo"]], With(&["git"])),
     only(&["access revoke"], &[LEDGER], With(&["role"])),
-    only(&["audit"], &[LEDGER, &["single-ledger"]], Without("all-ledgers")),
+    only(&["audit"], &[LEDGER, SINGLE], Without("all-ledgers")),
     only(&["authenticate", "explain"], &[MAX_AGE], Without("gate")),
+    only(&["authenticate"], &[SINGLE], Without("gate")),
     only(&["authenticate"], &[&["log", "bundle-signer"]], With(&["bundle"])),
     only(&["backup create"], &[&["listen"]], With(&["follow"])),
     only(&["console"], &[&["relay", "trust-dir", "known-only"]], With(&["out"])),
@@ -152,12 +158,15 @@ pub(super) const DEPENDENCIES: &[Dependency] = &[
     only(&["ledger verify", "verify"], &[&["key-as"]], With(&["key"])),
     only(&["member add"], &[&["if-epoch"]], With(&["promote"])),
     only(&["member move"], &[POLICY, TRANSPORT, TIMEOUT, TRUST_STORE, &["if-epoch", "wait"]], Without("stopped")),
+    only(&["mirror", "sql"], &[&["since"]], Without("single-ledger")),
+    only(&["policy export"], &[SINGLE], Without("trail")),
     only(&["scan"], &[&["key-as"]], With(&["prefix", "first", "end"])),
     only(&["trail maintain"], &[&["work-dir"]], With(&["archive-to"])),
     only(&["tx"], &[AUTHOR, &["author"]], With(&["idempotency-key"])),
     only(&["tx"], &[AUTHOR], Without("author")),
     only(&["verify"], &[TRANSPORT, TIMEOUT, TRUST_STORE, &["archive", "identity"]], With(&["old-policy"])),
     only(&["verify"], &[MAX_AGE], With(&["receipt"])),
+    only(&["verify"], &[SINGLE], With(&["range"])),
     only(&["watch"], &[&["key-as"]], With(&["prefix"])),
 ];
 
@@ -253,6 +262,9 @@ fn alternative(path: &str, option: &str) -> Option<&'static str> {
             "leave it out; only a role is granted and revoked for a ledger (--role ROLE --ledger NAME)"
         }
         ("ledger", "apply") => "leave it out, and name the ledgers in the file",
+        ("single-ledger", "authenticate" | "explain" | "gate") => {
+            "leave it out; a gate never relies on a rotated ledger, because nothing can be untrusted there"
+        }
         ("no-verify", "bench") => {
             "to measure without proofs, run `quorate bench get` or `quorate bench put --wait committed`"
         }

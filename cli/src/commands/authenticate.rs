@@ -169,9 +169,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         allow_unsupported_components: args.allow.contains(&Allow::Unsupported),
     };
     if args.gate.is_some() || checks.is_break_glass() {
-        if !args.bundle.is_empty() || args.receipt_dir.is_some() {
+        if !args.bundle.is_empty() || args.receipt_dir.is_some() || global.single_ledger {
             return Err(CliError::usage(
-                "--break-glass (or QUORATE_BREAK_GLASS) cannot be combined with --bundle or --receipt-dir",
+                "--break-glass (or QUORATE_BREAK_GLASS) cannot be combined with --bundle, --receipt-dir or --single-ledger",
                 "omit those options",
             ));
         }

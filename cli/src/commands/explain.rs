@@ -58,6 +58,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         let enforcement = policy.enforcement(false);
         // Without a directory, the gate neither saves nor reuses results for an outage.
         let gate = Gate::new(&session.client, policy, &session.ledger_name, None);
+        session.client.ledger(gate.ledger()).require_unrotated().await?;
         // `hash_named` reports an invalid range.
         let artifacts = match PackageRange::parse(&args.artifact.to_string_lossy()) {
             Ok(Some(range)) => ranges::known_versions(&session.for_ledger(gate.ledger()), &range).await?,

@@ -5,13 +5,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_client::files::write_atomically;
-use quorate_client::{Error, Micros, Read, TrustError, Value};
-use quorate_core::frozen::frozen_key;
-use quorate_core::name::LedgerName;
+use quorate_client::{Micros, Read, Value};
 use quorate_time::clock;
 use serde::Serialize;
 
-use crate::args::{ArchiveArgs, AtArgs, Global, KeyArgs, TrailArgs, parse_nonzero_duration};
+use crate::args::{ArchiveArgs, AtArgs, Global, KeyArgs, parse_nonzero_duration};
 use crate::error::{CliError, Exit};
 use crate::membership;
 use crate::output::json::{Checkpoint, Item};
@@ -48,9 +46,6 @@ pub(crate) struct Args {
     max_staleness: Option<Duration>,
 
     #[command(flatten)]
-    trail: TrailArgs,
-
-    #[command(flatten)]
     archive: ArchiveArgs,
 }
 
@@ -74,9 +69,6 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     }
     reading(global, &args.archive, async |session| {
         let key = args.key.bytes()?;
-        if !args.trail.single_ledger && may_be_rotated(session, args.max_staleness).await? {
-            args.trail.require_one(&session.ledger).await?;
-        }
         let at = args.at.index(&session.ledger).await?;
         let mut options = session.read_options(at);
         if let Some(bound) = args.max_staleness {
@@ -91,20 +83,6 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         }
         report(session, args, &key, at, &read)
     })
-}
-
-/// A stale read must work without a quorum, which the proof of a trail needs. A ledger that was never frozen needs no such proof.
-async fn may_be_rotated(session: &Session, max_staleness: Option<Duration>) -> Result<bool, CliError> {
-    let (Some(bound), Ok(name)) = (max_staleness, LedgerName::new(&session.ledger_name)) else {
-        return Ok(true);
-    };
-    let options = session.read_options(None).max_staleness(bound);
-    match session.client.ledger(LedgerName::SYSTEM).get(frozen_key(&name), options).await {
-        Err(Error::Config(_) | Error::Denied { .. } | Error::TrustStore(TrustError::FirstContact { .. })) => {
-            Ok(true)
-        }
-        read => Ok(read?.written.is_some()),
-    }
 }
 
 fn report(
@@ -132,7 +110,7 @@ fn report(
     let proof = text::proof(read.checkpoint.as_deref());
     let as_of = at.map(|index| format!("as of index {index}: ")).unwrap_or_default();
     let Some(value) = &read.value else {
-        let state = text::key_state(read.state);
+        let state = text::key_state(read);
         let proven = if read.checkpoint.is_some() { "proven: " } else { "" };
         let message = format!("not found: {as_of}key {} {state} ({proven}{proof})", text::key(key));
         let next = format!("`quorate history {}` shows its writes", args.key.as_given());

@@ -3,7 +3,7 @@
 use quorate_client::HistoryEntry;
 use serde::Serialize;
 
-use crate::args::{ArchiveArgs, AtArgs, Global, KeyArgs, TrailArgs};
+use crate::args::{ArchiveArgs, AtArgs, Global, KeyArgs};
 use crate::error::{CliError, Exit};
 use crate::output::json::{Bytes, Checkpoint, Item};
 use crate::output::listing::Listing;
@@ -37,9 +37,6 @@ pub(crate) struct Args {
     at: AtArgs,
 
     #[command(flatten)]
-    trail: TrailArgs,
-
-    #[command(flatten)]
     archive: ArchiveArgs,
 }
 
@@ -64,7 +61,6 @@ struct Tail {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     reading(global, &args.archive, async |session| {
         let key = args.key.bytes()?;
-        args.trail.require_one(&session.ledger).await?;
         list(session, args, &key).await
     })
 }

@@ -3,7 +3,7 @@
 use quorate_client::{Entry, Micros, Query};
 use serde::Serialize;
 
-use crate::args::{ArchiveArgs, AtArgs, Global, KeyAs, TrailArgs};
+use crate::args::{ArchiveArgs, AtArgs, Global, KeyAs};
 use crate::error::{CliError, Exit};
 use crate::output::json::{Bytes, Checkpoint, Item, state_word};
 use crate::output::listing::Listing;
@@ -55,9 +55,6 @@ pub(crate) struct Args {
     keys_only: bool,
 
     #[command(flatten)]
-    trail: TrailArgs,
-
-    #[command(flatten)]
     archive: ArchiveArgs,
 }
 
@@ -82,7 +79,6 @@ struct Tail {
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     reading(global, &args.archive, async |session| {
-        args.trail.require_one(&session.ledger).await?;
         let decode =
             |key: &Option<String>| key.as_deref().map(|key| args.key_as.encoding.decode(key)).transpose();
         let (prefix, first, end) = (decode(&args.prefix)?, decode(&args.first)?, decode(&args.end)?);

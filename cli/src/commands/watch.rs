@@ -1,20 +1,15 @@
 //! `quorate watch`: the transactions of a ledger as they are certified, each with its proof.
 
-use std::pin::pin;
-use std::time::Duration;
-
-use futures::{FutureExt as _, StreamExt as _};
-use quorate_client::{CheckpointOptions, Delivery, LogIndex, ReadOptions, TransactionRecord};
+use futures::StreamExt as _;
+use quorate_client::{CheckpointOptions, Delivery, LogIndex, TransactionRecord};
 use serde::Serialize;
 
-use crate::args::{ArchiveArgs, Global, KeyAs, Position, TrailArgs};
+use crate::args::{ArchiveArgs, Global, KeyAs, Position};
 use crate::error::{CliError, Exit};
 use crate::output::json::{Operation, operation_word};
 use crate::output::{text, time};
 use crate::process::StopSignal;
 use crate::session::{Session, reading};
-
-const ROTATION_CHECK: Duration = Duration::from_secs(5);
 
 /// Stream the transactions of a ledger
 #[derive(Debug, clap::Args)]
@@ -50,9 +45,6 @@ pub(crate) struct Args {
     limit: Option<u32>,
 
     #[command(flatten)]
-    trail: TrailArgs,
-
-    #[command(flatten)]
     archive: ArchiveArgs,
 }
 
@@ -71,10 +63,7 @@ struct Document {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    reading(global, &args.archive, async |session| {
-        args.trail.require_one(&session.ledger).await?;
-        follow(session, args).await
-    })
+    reading(global, &args.archive, async |session| follow(session, args).await)
 }
 
 async fn follow(session: &Session, args: &Args) -> Result<Exit, CliError> {
@@ -92,17 +81,9 @@ async fn follow(session: &Session, args: &Args) -> Result<Exit, CliError> {
     session.output.hint(&format!("from log index {from} on; Ctrl-C stops"));
     let mut deliveries = subscription.stream();
     let (mut position, mut shown) = (from, 0_u32);
-    let (mut rotation, mut end) = (pin!(end_after_rotation(session, args).fuse()), None);
     while args.limit.is_none_or(|limit| shown < limit) {
-        if end.is_some_and(|end| position >= end) {
-            args.trail.require_one(&session.ledger).await?;
-        }
         let delivery = tokio::select! {
             _ = stop.received() => break,
-            index = &mut rotation => {
-                end = Some(index);
-                continue;
-            }
             delivery = deliveries.next() => delivery,
         };
         match delivery {
@@ -116,7 +97,9 @@ async fn follow(session: &Session, args: &Args) -> Result<Exit, CliError> {
             }
             Some(Ok(Delivery::UpTo { next, .. })) => position = next,
             Some(Err(error)) => {
-                session.output.hint(&format!("to continue: --since {position}"));
+                if !error.is_rotated() {
+                    session.output.hint(&format!("to continue: --since {position}"));
+                }
                 return Err(error.into());
             }
             None => break,
@@ -125,19 +108,6 @@ async fn follow(session: &Session, args: &Args) -> Result<Exit, CliError> {
     let count = text::count(usize::try_from(shown).unwrap_or(usize::MAX), "transaction");
     session.output.hint(&format!("{count}; to continue: --since {position}"));
     Ok(Exit::Done)
-}
-
-/// Waits until the name stands for more than one ledger, and returns the end of the first. The stream would otherwise look idle for ever.
-async fn end_after_rotation(session: &Session, args: &Args) -> LogIndex {
-    loop {
-        tokio::time::sleep(ROTATION_CHECK).await;
-        // The stream itself outlasts an outage, so a failure is only a reason to ask again.
-        if args.trail.open(&session.ledger).await.is_ok_and(|trail| trail.is_rotated())
-            && let Ok(last) = session.ledger.current_checkpoint(ReadOptions::new().linearizable()).await
-        {
-            return last.checkpoint().size.next_index();
-        }
-    }
 }
 
 fn show(session: &Session, transaction: &TransactionRecord, next: LogIndex) -> Result<(), CliError> {

@@ -145,7 +145,7 @@ impl Ledger {
     }
 
     async fn keys_written(&self, index: LogIndex, skip: usize) -> Result<Vec<Bytes>, Error> {
-        let operations = self.transaction(index).await?.operations;
+        let operations = self.single_ledger().transaction(index).await?.operations;
         Ok(operations.into_iter().skip(skip).map(|operation| operation.key).collect())
     }
 }

@@ -59,7 +59,11 @@ impl Ledger {
     /// After [`Error::Rejected`], [`Error::Frozen`] and
     /// [`Error::IdempotencyKeyReused`], nothing was written. [`Error::Untrusted`] if the answer failed verification.
     pub async fn commit(&self, transaction: Transaction) -> Result<Committed, Error> {
-        let mut transaction = transaction;
+        // The nodes refuse writes to a rotated ledger. One that they have accepted must not fail because a rotation follows it.
+        self.single_ledger().commit_here(transaction).await
+    }
+
+    async fn commit_here(&self, mut transaction: Transaction) -> Result<Committed, Error> {
         let (idempotency_key, nonce) = transaction.prepare()?;
         let mut session = self.begin_write(&transaction).await?;
         let timeout = transaction.timeout.unwrap_or(session.state.shared.settings.timeout);

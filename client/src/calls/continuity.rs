@@ -61,7 +61,7 @@ impl Seen {
     /// # Errors
     /// If the cluster does not respond, or a response fails verification.
     pub async fn continuity(&self, client: &Client) -> Result<Continuity, Error> {
-        let ledger = client.ledger(self.origin.ledger().as_str());
+        let ledger = client.ledger(self.origin.ledger().as_str()).single_ledger();
         match self.by_leaves(client, &ledger).await {
             Err(error) if error.is_dropped() => {
                 let last = ledger.dropped().await?.ok_or(error)?;

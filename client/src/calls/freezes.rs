@@ -8,6 +8,7 @@ use quorate_core::position::{LogIndex, Micros};
 use super::system_records::unreadable;
 use crate::client::Client;
 use crate::error::Error;
+use crate::ledger::Ledger;
 use crate::options::ReadOptions;
 
 /// A freeze or thaw of a ledger.
@@ -32,19 +33,27 @@ impl Client {
         let name = LedgerName::new(ledger).map_err(|error| Error::invalid("ledger", error.to_string()))?;
         // This read is a detail of other calls, so it does not appear among the caller's first contacts.
         let system = Self::sharing(self.shared.clone()).ledger(LedgerName::SYSTEM);
-        let history = system.history(frozen_key(&name)).options(ReadOptions::new().linearizable());
-        let mut changes = Vec::new();
-        for entry in Box::pin(history.oldest_first().all()).await? {
-            let (value, time) =
-                entry.value.zip(entry.time).ok_or_else(|| unreadable("a freeze is incomplete"))?;
-            let record = FreezeRecord::decode(value.value).map_err(unreadable)?;
-            changes.push(FreezeChange {
-                frozen: record.is_frozen(),
-                reason: record.reason,
-                index: entry.index,
-                time,
-            });
-        }
-        Ok(changes)
+        freezes_in(&system, &name, ReadOptions::new().linearizable()).await
     }
+}
+
+pub(super) async fn freezes_in(
+    system: &Ledger,
+    name: &LedgerName,
+    options: ReadOptions,
+) -> Result<Vec<FreezeChange>, Error> {
+    let history = system.history(frozen_key(name)).options(options);
+    let mut changes = Vec::new();
+    for entry in Box::pin(history.oldest_first().all()).await? {
+        let (value, time) =
+            entry.value.zip(entry.time).ok_or_else(|| unreadable("a freeze is incomplete"))?;
+        let record = FreezeRecord::decode(value.value).map_err(unreadable)?;
+        changes.push(FreezeChange {
+            frozen: record.is_frozen(),
+            reason: record.reason,
+            index: entry.index,
+            time,
+        });
+    }
+    Ok(changes)
 }

@@ -5,7 +5,10 @@
 
 use std::time::Duration;
 
-use crate::error::Error;
+use quorate_core::policy::{CertifiedCheckpoint, MAX_CLOCK_SKEW_S, Policy};
+use quorate_time::clock;
+
+use crate::error::{Distrust, Error};
 use crate::ledger::Ledger;
 use crate::options::{Consistency, ReadOptions};
 use crate::session::{Accepted, Session};
@@ -45,6 +48,25 @@ impl Ledger {
 }
 
 impl Session {
+    /// Checks that the answer to a read is as fresh as requested.
+    fn check_age(&self, certified: &CertifiedCheckpoint, options: ReadOptions) -> Result<(), Distrust> {
+        if options.at.is_some() {
+            return Ok(());
+        }
+        let bound = match self.consistency(options) {
+            Consistency::MaxStaleness(bound) => Some(bound),
+            Consistency::Linearizable => {
+                let (trusted, got) = (self.least_size(), certified.checkpoint().size);
+                if got < trusted {
+                    return Err(Distrust::OlderThanTrusted { trusted, got });
+                }
+                self.state.shared.settings.freshness.filter(|_| !self.limits.ignores_freshness)
+            }
+        };
+        let strictest = bound.into_iter().chain(self.limits.max_age).min();
+        strictest.map_or(Ok(()), |bound| check_fresh(&self.state.policy, certified, bound))
+    }
+
     /// Checks the age of the checkpoint of a read. The result is the same checkpoint, possibly with newer cosignatures.
     pub(super) async fn require_fresh(
         &self,
@@ -84,5 +106,27 @@ impl Session {
             }
         }
         None
+    }
+}
+
+/// Checks that a quorum has cosigned at most `bound` ago, by this machine's clock. Future-dated cosignatures do not count.
+pub(super) fn check_fresh(
+    policy: &Policy,
+    certified: &CertifiedCheckpoint,
+    bound: Duration,
+) -> Result<(), Distrust> {
+    if certified.kth_newest_time().is_none() {
+        return Ok(());
+    }
+    let now = clock::now().as_secs();
+    // A longer limit is how users allow for a wrong clock, which may be wrong in either direction.
+    let latest = now.saturating_add(bound.as_secs().max(MAX_CLOCK_SKEW_S));
+    let signed = policy.quorum_time_until(certified, latest).ok_or(Distrust::FUTURE_DATED)?;
+    // Cosignatures carry whole seconds: one made within this second may look a second old.
+    let age_secs = now.saturating_sub(signed);
+    let allowed_secs = bound.as_secs().saturating_add(1);
+    match age_secs > allowed_secs {
+        true => Err(Distrust::NotFresh { age_secs, allowed_secs }),
+        false => Ok(()),
     }
 }

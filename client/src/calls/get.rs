@@ -6,7 +6,7 @@ use bytes::Bytes;
 use quorate_core::answer::Reading;
 use quorate_core::state_tree::Query;
 use quorate_proto::v1;
-use quorate_verifier::{self as verify, AsOfIndex};
+use quorate_verifier::{self as verify, AsOfIndex, MissingValue};
 
 use crate::error::Error;
 use crate::ledger::Ledger;
@@ -39,7 +39,7 @@ impl Ledger {
         options: ReadOptions,
     ) -> Result<Read<Option<Value>>, Error> {
         self.record_read(|| Query::Key(key.as_ref().to_vec()));
-        let session = self.begin(options.timeout).await?;
+        let session = self.begin_read(options).await?;
         let request = get_request(&session, key.as_ref(), options)?;
         let state = Arc::clone(&session.state);
         let in_flight = state.gets.begin();
@@ -50,7 +50,7 @@ impl Ledger {
             false => None,
         };
         let got = match shared {
-            Some(got) => got,
+            Some(got) => session.confirm_unrotated().await.and(got),
             None => self.get_alone(session, request, options).await,
         };
         in_flight.end(&got);
@@ -58,7 +58,8 @@ impl Ledger {
     }
 
     fn answer_in_background(&self, group: Group, options: ReadOptions) {
-        let ledger = self.clone();
+        // Each get of the group waits for the check of its own handle.
+        let ledger = self.single_ledger();
         tokio::spawn(group.answer(move |keys| async move { ledger.get_many(&keys, options).await }));
     }
 
@@ -70,7 +71,11 @@ impl Ledger {
     ) -> Result<Read<Option<Value>>, Error> {
         if options.unverified {
             let answered = session.call(&request).await?;
-            let claimed = Read::claimed(answered.response.item, answered.response.size);
+            let erased = session
+                .trail_erasures(&answered.replica, MissingValue::in_items(&answered.response.item))
+                .await?;
+            session.confirm_unrotated().await?;
+            let claimed = Read::claimed(answered.response.item, answered.response.size, &erased);
             return session.or_reject(&answered.replica, claimed);
         }
         let proven = self.proven_answer(session, request, options).await?;
@@ -80,7 +85,7 @@ impl Ledger {
     /// Reads a key, and returns the proofs too.
     pub(super) async fn proven_get(&self, key: &[u8], options: ReadOptions) -> Result<ProvenGet, Error> {
         self.record_read(|| Query::Key(key.to_vec()));
-        let session = self.begin(options.timeout).await?;
+        let session = self.begin_read(options).await?;
         let request = get_request(&session, key, options)?;
         self.proven_answer(session, request, options).await
     }
@@ -93,8 +98,10 @@ impl Ledger {
     ) -> Result<ProvenGet, Error> {
         let answered = session.call(&request).await?;
         let (replica, response) = (answered.replica, answered.response);
-        let (accepted, as_of) =
+        let (mut accepted, as_of) =
             self.accept_read(&mut session, &replica, response.checkpoint, options).await?;
+        accepted.checkpoint.erased_in_trail =
+            session.trail_erasures(&replica, MissingValue::in_items(&response.item)).await?;
         let state_proof = Vec::from(response.state_proof);
         let reading = verify::get(
             &accepted.checkpoint,
@@ -134,7 +141,7 @@ impl Ledger {
         if keys.is_empty() {
             return Ok(Vec::new());
         }
-        let mut session = self.begin(options.timeout).await?;
+        let mut session = self.begin_read(options).await?;
         for (index, key) in keys.iter().enumerate() {
             check_key(|| format!("keys[{index}]"), key.as_ref())?;
             self.record_read(|| Query::Key(key.as_ref().to_vec()));
@@ -146,13 +153,17 @@ impl Ledger {
         };
         let answered = session.call(&request).await?;
         let (replica, response) = (answered.replica, answered.response);
+        let missing = MissingValue::in_items(response.answers.iter().flat_map(|answer| &answer.item));
+        let erased = session.trail_erasures(&replica, missing).await?;
         if options.unverified {
+            session.confirm_unrotated().await?;
             let size = response.size;
-            let each = response.answers.into_iter().map(|answer| Read::claimed(answer.item, size));
+            let each = response.answers.into_iter().map(|answer| Read::claimed(answer.item, size, &erased));
             return session.or_reject(&replica, each.collect::<Result<_, _>>());
         }
-        let (accepted, as_of) =
+        let (mut accepted, as_of) =
             self.accept_read(&mut session, &replica, response.checkpoint, options).await?;
+        accepted.checkpoint.erased_in_trail = erased;
         let readings = verify::get_many(&accepted.checkpoint, as_of.as_ref(), keys, response.answers);
         let readings = session.or_reject(&replica, readings)?;
         session.finish(&accepted).await?;

@@ -10,7 +10,7 @@ use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::TreeSize;
 use quorate_core::state_tree::Query;
 use quorate_proto::v1;
-use quorate_verifier::{self as verify, HistoryPosition};
+use quorate_verifier::{self as verify, HistoryPosition, MissingValue};
 
 use crate::error::Error;
 use crate::ledger::Ledger;
@@ -91,7 +91,7 @@ impl History {
             return Ok(None);
         }
         let options = ReadOptions { unverified: false, ..self.options };
-        let mut session = self.ledger.begin(options.timeout).await?;
+        let mut session = self.ledger.begin_read(options).await?;
         let request = v1::HistoryRequest {
             ledger: session.state.name(),
             key: self.key.clone(),
@@ -104,7 +104,10 @@ impl History {
         let (replica, mut response) = (answered.replica, answered.response);
         let token = response.next_page_token.clone();
         let checkpoint = response.checkpoint.take();
-        let (accepted, as_of) = self.ledger.accept_read(&mut session, &replica, checkpoint, options).await?;
+        let (mut accepted, as_of) =
+            self.ledger.accept_read(&mut session, &replica, checkpoint, options).await?;
+        accepted.checkpoint.erased_in_trail =
+            session.trail_erasures(&replica, MissingValue::in_history(&response)).await?;
         let entries = verify::history(&accepted.checkpoint, as_of.as_ref(), &mut position, response);
         let entries = session.or_reject(&replica, entries)?;
         session.finish(&accepted).await?;

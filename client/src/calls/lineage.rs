@@ -85,7 +85,8 @@ impl Ledger {
             );
             return Err(not_found("lost", message));
         }
-        let (session, accepted) = self.accepted_checkpoint(CheckpointOptions::latest()).await?;
+        let (session, accepted) =
+            self.single_ledger().accepted_checkpoint(CheckpointOptions::latest()).await?;
         let certified = Arc::clone(&accepted.checkpoint.certified);
         let (size, root) = (certified.checkpoint().size, certified.checkpoint().root);
         let (endpoint, path) = if old.size == size {

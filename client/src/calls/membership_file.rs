@@ -45,7 +45,7 @@ impl Ledger {
     /// [`Error::InvalidArgument`] if the checkpoint is of another ledger or beyond the latest; [`Error::Untrusted`] if it is not
     /// part of this ledger's history.
     pub async fn anchor(&self, old: &Checkpoint) -> Result<Anchor, Error> {
-        let latest = self.checkpoint(CheckpointOptions::latest()).await?;
+        let latest = self.single_ledger().checkpoint(CheckpointOptions::latest()).await?;
         let new = latest.checkpoint();
         if old.origin != new.origin || old.size > new.size {
             let message = format!("it is not a checkpoint of {} up to size {}", new.origin, new.size);

@@ -53,11 +53,12 @@ impl Ledger {
         let session = self.begin(None).await?;
         // The final checkpoint of a dropped ledger is already proven.
         if session.state.is_archived.load(Ordering::Acquire) {
-            return Ok(None);
+            return session.confirm_unrotated().await.map(|()| None);
         }
         let replicas = session.state.shared.replicas.with_unlisted(session.state.replica_count()).await;
         let mut survey = Survey { session, replicas };
         let offers = join_all(survey.replicas.iter().map(|replica| survey.ask(replica, min_cosigners))).await;
+        survey.session.confirm_unrotated().await?;
         // Concurrent calls may have advanced the trusted checkpoint meanwhile.
         survey.session = survey.session.state.begin(None).await?;
         survey.accept_newest(offers.into_iter().flatten().collect()).await

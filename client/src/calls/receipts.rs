@@ -98,8 +98,9 @@ impl Ledger {
             Reading::Value(value) => vec![(value.write().operation().encode(), value.into_contents())],
             Reading::Absent(_) => Vec::new(),
             Reading::Erased(erased) => {
+                let ledger = if erased.is_in_trail() { " of the trail's control ledger" } else { "" };
                 let message = format!(
-                    "its value was erased by transaction {}; make a receipt of that transaction instead",
+                    "its value was erased by transaction {}{ledger}; make a receipt of that transaction instead",
                     erased.at()
                 );
                 return Err(Error::invalid("key", message));
@@ -119,7 +120,7 @@ impl Ledger {
         timeout: Option<Duration>,
     ) -> Result<(Accepted, Proven, TransactionProof), Error> {
         use v1::get_transaction_request::Which;
-        let mut session = self.begin(timeout).await?;
+        let mut session = self.begin_read(ReadOptions { timeout, ..ReadOptions::new() }).await?;
         let which = match id {
             TransactionId::Index(index) => Which::Index(index.get()),
             TransactionId::Request { author, idempotency_key } => Which::Request(v1::RequestName {

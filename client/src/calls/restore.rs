@@ -154,7 +154,8 @@ impl Ledger {
         if earlier.is_empty() {
             return Ok(None);
         }
-        let (session, accepted) = self.accepted_checkpoint(CheckpointOptions::latest()).await?;
+        let (session, accepted) =
+            self.single_ledger().accepted_checkpoint(CheckpointOptions::latest()).await?;
         session.finish(&accepted).await?;
         let current = accepted.checkpoint.certified.checkpoint();
         for old in earlier {

@@ -7,13 +7,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _, try_unfold};
-use quorate_core::answer::{Direction, KeyRange};
+use quorate_core::answer::{Direction, KeyRange, TrailErasures};
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::TreeSize;
 use quorate_core::state_tree::Query;
 use quorate_proto::v1;
 use quorate_time::clock::Deadline;
-use quorate_verifier::{self as verify, ScanPosition};
+use quorate_verifier::{self as verify, MissingValue, ScanPosition};
 
 use super::read_ahead::{Fetched, ReadAhead};
 use crate::error::Error;
@@ -125,9 +125,15 @@ impl Scan {
             true => ReadAhead::default(),
             false => ReadAhead::start(fetch(&token, timeout)),
         };
+        let erased = session
+            .trail_erasures(&answered.replica, MissingValue::in_items(&answered.response.items))
+            .await?;
         let page = match self.options.unverified {
-            true => self.claimed(&session, answered, &token)?,
-            false => self.verified(&mut session, &mut position, answered).await?,
+            true => {
+                session.confirm_unrotated().await?;
+                self.claimed(&session, answered, &token, &erased)?
+            }
+            false => self.verified(&mut session, &mut position, answered, erased).await?,
         };
         (self.token, self.position, self.next) = (token, Some(position), next);
         Ok(Some(page))
@@ -145,7 +151,7 @@ impl Scan {
         // Verification needs the values: they show whether a key is present, erased or expired.
         let keys_only = self.keys_only && options.unverified;
         Box::pin(async move {
-            let session = ledger.begin(Some(timeout)).await?;
+            let session = ledger.begin_read(options.timeout(timeout)).await?;
             let request = v1::ScanRequest {
                 ledger: session.state.name(),
                 keys: Some(v1::scan_request::Keys::Range(range.into())),
@@ -189,6 +195,7 @@ impl Scan {
         session: &mut Session,
         position: &mut ScanPosition,
         answered: Answered<v1::ScanResponse>,
+        erased: TrailErasures,
     ) -> Result<ScanPage, Error> {
         let Answered { response, replica } = answered;
         let options = self.options;
@@ -198,6 +205,7 @@ impl Scan {
         if asked_at.is_none() {
             accepted = session.require_fresh(&replica, accepted, options).await?;
         }
+        accepted.checkpoint.erased_in_trail = erased;
         let certified = Arc::clone(&accepted.checkpoint.certified);
         // The first page of a scan of the present shows the present. The others are as of its last log index.
         let is_present = asked_at.is_none()
@@ -221,9 +229,14 @@ impl Scan {
         session: &Session,
         answered: Answered<v1::ScanResponse>,
         token: &Bytes,
+        erased: &TrailErasures,
     ) -> Result<ScanPage, Error> {
         let Answered { response, replica } = answered;
-        let entries = response.items.into_iter().map(verify::unverified_entry).collect::<Result<Vec<_>, _>>();
+        let entries = response
+            .items
+            .into_iter()
+            .map(|item| verify::unverified_entry(item, erased))
+            .collect::<Result<Vec<_>, _>>();
         let entries = session.or_reject(&replica, entries)?;
         self.is_done = token.is_empty();
         Ok(ScanPage {

@@ -30,11 +30,12 @@ use quorate_service::Backoff;
 use quorate_time::clock::Deadline;
 use quorate_verifier::{LeafCheck, ProvenLeaf};
 
+use super::freshness::check_fresh;
 use crate::credentials::Snapshot;
 use crate::error::{Distrust, Error, OrUntrusted as _, Outcome};
 use crate::ledger::Ledger;
 use crate::options::ReadOptions;
-use crate::session::{Session, Shared, check_fresh};
+use crate::session::{Session, Shared};
 use crate::transport::{Failure, FeedStream, Replica};
 use crate::values::{Delivery, LogLeaf, LogRecord, Segment, TransactionRecord};
 
@@ -151,13 +152,14 @@ impl Subscription {
     async fn has_grown(&self, position: LogIndex) -> bool {
         let key = if self.prefix.is_empty() { b"size" } else { self.prefix.as_slice() };
         let options = ReadOptions::new().linearizable().timeout(self.silence);
-        let read = self.ledger.get(key, options).await;
+        let read = self.ledger.single_ledger().get(key, options).await;
         read.is_ok_and(|read| read.size.next_index() > position)
     }
 
     /// Returns the transactions, each proven before it is delivered. The stream ends only after an error:
     /// [`Error::Unavailable`] if no replica had anything new for too long, or [`Error::Untrusted`] if an answer failed
-    /// verification. It also ends if the ledger is [dropped](Error::is_dropped), after what can be read from its archive.
+    /// verification. It also ends if the ledger is [dropped](Error::is_dropped), after what can be read from its archive, and if its
+    /// name becomes that of a [rotated](Error::is_rotated) trail, after the last transaction of the first ledger.
     pub fn stream(self) -> BoxStream<'static, Result<Delivery, Error>> {
         let start = (FeedReader::new(self), VecDeque::new());
         let deliveries = try_unfold(start, |(mut reader, mut ready)| async move {
@@ -272,8 +274,12 @@ impl FeedReader {
             };
             let failure = match self.asked.receive(&mut source, self.position()).await {
                 Ok(message) => {
+                    let has_begun = self.check.is_some();
                     let proven = self.take(&mut source, message).await?;
-                    match self.check_progress(&mut source, &proven.checkpoint) {
+                    let is_idle = proven.entries.is_empty()
+                        && !proven.checkpoint.checkpoint().size.contains(proven.next);
+                    let checked = if has_begun && is_idle { self.check_rotation().await } else { Ok(()) };
+                    match checked.and_then(|()| self.check_progress(&mut source, &proven.checkpoint)) {
                         Ok(()) => {
                             self.source = Some(source);
                             return Ok(proven);
@@ -289,6 +295,25 @@ impl FeedReader {
                 Err(failure) => failure,
             };
             self.leave(&source, failure)?;
+        }
+    }
+
+    /// A rotated ledger would look idle for ever. A heartbeat therefore counts as progress only if there was no rotation.
+    async fn check_rotation(&mut self) -> Result<(), Failure> {
+        let rotated = match Box::pin(self.asked.ledger.require_unrotated()).await {
+            Err(error) if error.is_rotated() => error,
+            result => return result.map_err(Failure::Broken),
+        };
+        // The replica may be behind, and the caller takes this error for the end of the ledger.
+        let ledger = self.asked.ledger.single_ledger();
+        let last = match Box::pin(ledger.current_checkpoint(ReadOptions::new().linearizable())).await {
+            // The role `auditor` cannot read keys.
+            Err(Error::Denied { .. }) => Box::pin(ledger.newest_of_all(None)).await,
+            last => last.map(Some),
+        };
+        match last.map_err(Failure::Broken)? {
+            Some(last) if !last.checkpoint().size.contains(self.position()) => Err(Failure::Final(rotated)),
+            _ => Ok(()),
         }
     }
 
@@ -308,7 +333,10 @@ impl FeedReader {
     }
 
     async fn try_connect(&mut self) -> Result<Source, Error> {
-        let session = self.asked.ledger.begin(None).await?;
+        // A subscription that has begun delivers the rest of its ledger, also after a rotation.
+        let ledger =
+            if self.check.is_some() { self.asked.ledger.single_ledger() } else { self.asked.ledger.clone() };
+        let session = ledger.begin(None).await?;
         let (witnesses, min_witnesses) = session.state.outside_witnesses();
         let request = v1::SubscribeRequest {
             ledger: session.state.name(),
@@ -324,6 +352,7 @@ impl FeedReader {
         };
         let credentials = session.state.shared.replicas.dialling.credentials.current();
         let answered = session.call(&request).await?;
+        session.confirm_unrotated().await?;
         Ok(Source {
             stream: answered.response,
             replica: answered.replica,

@@ -1,6 +1,7 @@
 //! A trust store for processes that cannot write to the directory of a [`FileTrust`].
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use quorate_core::checkpoint::Checkpoint;
 use quorate_core::note::SignedNote;
@@ -16,7 +17,7 @@ use crate::error::TrustError;
 /// from the files again, so it does not detect a rollback to a state that is newer than they are.
 #[derive(Debug)]
 pub struct ReadOnlyTrust {
-    files: Option<FileTrust>,
+    files: Option<Arc<dyn TrustStore>>,
     memory: MemoryTrust,
 }
 
@@ -24,7 +25,12 @@ impl ReadOnlyTrust {
     /// A store that reads this directory, if there is one. It never creates or changes a file.
     #[must_use]
     pub fn new(directory: Option<PathBuf>) -> Self {
-        Self { files: directory.map(FileTrust::at), memory: MemoryTrust::new() }
+        Self { files: directory.map(|it| Arc::new(FileTrust::at(it)) as _), memory: MemoryTrust::new() }
+    }
+
+    /// The same for any other store.
+    pub(crate) fn over(store: Arc<dyn TrustStore>) -> Self {
+        Self { files: Some(store), memory: MemoryTrust::new() }
     }
 
     /// The larger of the checkpoint in memory and the one in the file, which another user may have advanced. At equal sizes

@@ -27,7 +27,7 @@ pub(crate) fn sign_at(nodes: &[&Node], seconds: i64) {
 }
 
 /// Gives a node its own copy of the ledgers, which later writes do not reach.
-fn detach(cluster: &Cluster, node: &Node) {
+pub(crate) fn detach(cluster: &Cluster, node: &Node) {
     node.state().model = Arc::new(Mutex::new(cluster.model.lock().unwrap().clone()));
 }
 

@@ -459,7 +459,7 @@ async fn an_altered_log_is_noticed_before_it_is_shown() {
 async fn an_answer_that_is_not_believed_is_not_asked_for_again() {
     let cluster = Cluster::start().await;
     cluster.put("a", "1");
-    let ledger = client(&cluster.all()).ledger("default");
+    let ledger = client(&cluster.all()).ledger("default").single_ledger();
     ledger.get("a", ReadOptions::new()).await.unwrap();
     let liar = &cluster.nodes[0];
     let lie = |response: &mut v1::GetResponse| response.checkpoint = None;

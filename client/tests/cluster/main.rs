@@ -16,6 +16,7 @@ mod own_writes;
 mod reload_credentials;
 mod reload_policy;
 mod restore;
+mod rotation;
 mod shared_gets;
 mod signers;
 mod silence;

@@ -48,10 +48,16 @@ async fn get_all(ledger: &Ledger, keys: &[String]) -> Vec<Result<Option<String>,
     get_each(ledger, keys.iter().map(|key| (key.as_str(), ReadOptions::new())).collect()).await
 }
 
-/// How many keys each call had since this was last asked, in ascending order; without those for [`FIRST`] alone.
+/// How many keys each call had since this was last asked, in ascending order; without those for [`FIRST`] alone, and the
+/// checks for a rotation.
 fn calls(node: &Node) -> Vec<usize> {
-    let mut calls: Vec<usize> =
-        node.state().asked.drain(..).filter(|keys| *keys != [FIRST]).map(|keys| keys.len()).collect();
+    let mut calls: Vec<usize> = node
+        .state()
+        .asked
+        .drain(..)
+        .filter(|keys| *keys != [FIRST] && *keys != ["frozen/default"])
+        .map(|keys| keys.len())
+        .collect();
     calls.sort_unstable();
     calls
 }

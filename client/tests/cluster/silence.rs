@@ -78,7 +78,8 @@ async fn a_healthy_cluster_is_asked_once_for_each_call() {
     let cluster = Cluster::start().await;
     let client =
         client(cluster.nodes.iter().map(|node| node.endpoint()).collect(), Arc::new(MemoryTrust::new()));
-    let ledger = client.ledger("default");
+    // The number of checks for a rotation depends on the time.
+    let ledger = client.ledger("default").single_ledger();
     ledger.commit(Transaction::new().put("k", "v")).await.unwrap();
     let calls = || cluster.nodes.iter().map(|node| node.calls()).sum::<usize>();
     let before = calls();

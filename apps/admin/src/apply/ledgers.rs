@@ -17,7 +17,7 @@ pub(super) async fn read_signers(
     if find(ledgers, log).is_none_or(|ledger| ledger.archive.is_some()) {
         return Ok(None);
     }
-    let registry = match Box::pin(SignerRegistry::open(client.ledger(log))).await {
+    let registry = match Box::pin(SignerRegistry::open(client.ledger(log).single_ledger())).await {
         Err(quorate_sigstore::Error::NoLog(_)) => return Ok(None),
         opened => opened?,
     };

@@ -10,7 +10,6 @@ use axum::http::{HeaderMap, Method, StatusCode, header::CONTENT_TYPE};
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 use quorate_client::{Client, Ledger, LogIndex, ReadOptions};
-use quorate_trail::Route;
 use serde::de::DeserializeOwned;
 
 use super::body;
@@ -27,7 +26,6 @@ pub(super) struct Call {
     /// Has the caller's credentials.
     pub(super) client: Client,
     pub(super) ledger: Ledger,
-    callers: Arc<Callers>,
     /// The rest of the path after the collection, such as a key with its slashes.
     pub(super) target: Vec<u8>,
     parameters: BTreeMap<String, Vec<u8>>,
@@ -74,24 +72,16 @@ impl FromRequest<Arc<Callers>> for Call {
         }
         let body = to_bytes(body, usize::MAX).await.map_err(Problem::failed)?;
         let target = segment(5).collect();
-        Ok(Self {
-            client,
-            ledger,
-            callers: Arc::clone(callers),
-            target,
-            parameters,
-            method: head.method,
-            headers: head.headers,
-            body,
-        })
+        let mut call =
+            Self { client, ledger, target, parameters, method: head.method, headers: head.headers, body };
+        if call.flag("single_ledger")? {
+            call.ledger = call.ledger.single_ledger();
+        }
+        Ok(call)
     }
 }
 
 impl Call {
-    pub(super) fn route(&self) -> Result<Route, Problem> {
-        self.callers.route(&self.headers, self.ledger.name())
-    }
-
     pub(super) fn bytes(&self, name: &str) -> Option<&[u8]> {
         self.parameters.get(name).map(Vec::as_slice).filter(|value| !value.is_empty())
     }

@@ -1,7 +1,5 @@
 //! Reads keys, histories and transactions. A cursor holds the whole position, so any gateway can serve the next page.
 
-use std::time::Duration;
-
 use axum::http::StatusCode;
 use axum::http::header::CACHE_CONTROL;
 use axum::response::{IntoResponse as _, Response};
@@ -19,9 +17,6 @@ use crate::problem::Problem;
 use crate::web::{Document, TEXT, response};
 
 const POSITION: &str = "a log index, or a time such as 2026-12-01T09:30:00Z";
-
-/// How long a read may miss a rotation. Asking for every request would double the reads of the nodes.
-const ROTATION_CHECK: Duration = Duration::from_secs(1);
 
 /// A position in the log.
 #[derive(Clone, Copy)]
@@ -44,11 +39,6 @@ impl Position {
 /// The log index as of which to read: that of the cursor, or else that of the parameter `at`. If `at` is a time, also the time by
 /// which values have expired.
 async fn read_position(call: &Call, cursor: Option<u64>) -> Result<(Option<u64>, Option<Micros>), Problem> {
-    // The first ledger of a trail would prove that later events do not exist.
-    if !call.flag("single_ledger")? && call.route()?.is_rotated(ROTATION_CHECK).await? {
-        let detail = "this name stands for a trail of several ledgers; name a later one, or add single_ledger=true for the first";
-        return Err(Problem::new(StatusCode::CONFLICT, "trail_rotated", detail));
-    }
     match call.parameter("at", POSITION, Position::parse)? {
         None => Ok((cursor, None)),
         Some(Position::Index(index)) => Ok((cursor.or(Some(index)), None)),

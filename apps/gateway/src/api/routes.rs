@@ -21,6 +21,8 @@ pub(crate) fn routes(callers: Arc<Callers>, body_bytes: usize) -> Router {
         reads::scan.layer(parameters(&["prefix", "reverse", "limit", "at", "cursor", "single_ledger"]));
     let get = reads::get.layer(parameters(&["at", "single_ledger"]));
     let history = reads::history.layer(parameters(&["at", "limit", "cursor", "single_ledger"]));
+    let transaction = reads::transaction.layer(parameters(&["single_ledger"]));
+    let receipt = reads::receipt.layer(parameters(&["single_ledger"]));
     let signatures = artifacts::signatures.layer(parameters(&["limit", "cursor"]));
     let store_attestations = attestations::store.layer(parameters(&["log"]));
     let read_attestations = attestations::read.layer(parameters(&["log"]));
@@ -32,8 +34,8 @@ pub(crate) fn routes(callers: Arc<Callers>, body_bytes: usize) -> Router {
         .prefix("/v1/ledgers/{ledger}/keys/", key.layer(Extension(Conditional)))
         .prefix("/v1/ledgers/{ledger}/history/", allow("GET, HEAD").get(history))
         .route("/v1/ledgers/{ledger}/transactions", allow("POST").post(writes::transaction))
-        .prefix("/v1/ledgers/{ledger}/transactions/", allow("GET, HEAD").get(reads::transaction))
-        .prefix("/v1/ledgers/{ledger}/receipts/", allow("GET, HEAD").get(reads::receipt))
+        .prefix("/v1/ledgers/{ledger}/transactions/", allow("GET, HEAD").get(transaction))
+        .prefix("/v1/ledgers/{ledger}/receipts/", allow("GET, HEAD").get(receipt))
         .route("/v1/ledgers/{ledger}/notarize", allow("POST").post(artifacts::notarize))
         .route("/v1/ledgers/{ledger}/untrust", allow("POST").post(artifacts::untrust))
         .route("/v1/ledgers/{ledger}/authenticate", allow("POST").post(artifacts::authenticate))

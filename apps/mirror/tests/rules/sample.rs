@@ -89,7 +89,7 @@ impl Sample {
 
     /// Brings a copy up to date.
     pub(crate) async fn snapshot(&self, file: &str) -> Snapshot {
-        self.open(file).await.snapshot(&self.ledger, &|_, _| {}).await.unwrap()
+        self.open(file).await.snapshot(&self.ledger.single_ledger(), &|_, _| {}).await.unwrap()
     }
 }
 

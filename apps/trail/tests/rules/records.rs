@@ -54,7 +54,7 @@ async fn a_forged_link_does_not_keep_the_true_one_out() {
     put(trail.current(), &TRAIL_LINK.root(), "forged").await;
     complete_rotations(&trail).await.unwrap();
 
-    let last = first.current_checkpoint(ReadOptions::new().linearizable()).await.unwrap();
+    let last = first.single_ledger().current_checkpoint(ReadOptions::new().linearizable()).await.unwrap();
     let links: Vec<Link> =
         Link::read_all(trail.current()).await.unwrap().into_iter().map(|(_, link)| link).collect();
     assert_eq!(links, [Link::to("default", last.checkpoint())]);

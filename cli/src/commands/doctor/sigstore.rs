@@ -27,7 +27,7 @@ pub(super) async fn examine(client: &Client) -> Vec<Finding> {
 }
 
 async fn examine_log(client: &Client, ledger: &str) -> Result<Vec<Finding>, quorate_sigstore::Error> {
-    let log = Log::open(client.ledger(ledger)).await?;
+    let log = Log::open(client.ledger(ledger).single_ledger()).await?;
     let (signers, mut findings) = (log.signers().await?, Vec::new());
     match log.is_inherited().await {
         Ok(false) => {}

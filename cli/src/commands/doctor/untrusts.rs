@@ -25,7 +25,7 @@ pub(super) async fn examine(session: &Session) -> Vec<Finding> {
     ledgers.retain(|ledger| !ledger.name.starts_with('_') && ledger.archive.is_none());
     ledgers.sort_by_key(|ledger| ledger.name != session.ledger_name);
     for (checked, ledger) in ledgers.iter().enumerate() {
-        let notary = Notary::new(session.client.ledger(&ledger.name));
+        let notary = Notary::new(session.client.ledger(&ledger.name).single_ledger());
         let remaining = LIMIT_ALL.saturating_sub(watch.elapsed());
         match tokio::time::timeout(remaining, notary.check_migration(LIMIT_EACH)).await {
             Ok(Ok(migration)) => findings.extend(finding(&ledger.name, &migration)),

@@ -23,7 +23,7 @@ pub(super) async fn current_policy(
     };
     if if_not_exists.is_set() {
         // If no node responds, a client keeps the policy that it has, and an outdated file would seem current.
-        client.ledger(&session.ledger_name).checkpoint(CheckpointOptions::latest()).await?;
+        client.ledger(&session.ledger_name).single_ledger().checkpoint(CheckpointOptions::latest()).await?;
     }
     let policy = client.ledger(&session.ledger_name).policy().await?;
     if accept_weaker {

@@ -33,6 +33,7 @@ pub(super) fn run(
     let cacert = certificates_in(&read_text(settings.cacert.as_ref().ok_or(ContextError::NoCaCertificate)?)?);
     online(global, async |session| {
         let ledger = &session.ledger_name;
+        session.ledger.require_unrotated().await?;
         if if_not_exists.is_set() {
             // If no node responds, a client keeps the policy that it has, and an outdated file would seem current.
             session.ledger.checkpoint(CheckpointOptions::latest()).await?;
@@ -58,7 +59,7 @@ pub(super) fn run(
             .policy(policy.clone())
             .trust(Arc::new(MemoryTrust::new()))
             .build()?;
-        match public.ledger(ledger).checkpoint(CheckpointOptions::latest()).await {
+        match public.ledger(ledger).single_ledger().checkpoint(CheckpointOptions::latest()).await {
             Err(error) if error.denial().is_some() => {
                 let next = format!(
                     "`quorate access grant anonymous --role reader --ledger {ledger}` makes it public"

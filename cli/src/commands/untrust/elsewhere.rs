@@ -76,7 +76,10 @@ pub(crate) async fn require_ledger_of_records(session: &Session) -> Result<Choic
             return Ok(Search::Nothing);
         }
         Ok::<_, Error>(
-            first_of(&others, async |name| Ok(Some(has_records(&session.client.ledger(name)).await?))).await,
+            first_of(&others, async |name| {
+                Ok(Some(has_records(&session.client.ledger(name).single_ledger()).await?))
+            })
+            .await,
         )
     };
     match tokio::time::timeout(SEARCH_TIME, search).await {
@@ -100,12 +103,12 @@ pub(super) async fn ledger_that_knows(session: &Session, unmatched: Vec<(Artifac
     let search = async move |scratch: PathBuf| {
         let others = other_ledgers(&own).await?;
         let has_record = async |name: &str| {
-            let reviews = Notary::new(own.client.ledger(name)).review(&artifacts).await?;
+            let reviews = Notary::new(own.client.ledger(name).single_ledger()).review(&artifacts).await?;
             Ok(Some(reviews.iter().any(|review| !review.background.records.is_empty())))
         };
         let has_component = async |name: &str| {
             // A large ledger of events must not leave every search undecided.
-            if !has_records(&own.client.ledger(name)).await? {
+            if !has_records(&own.client.ledger(name).single_ledger()).await? {
                 return Ok(Some(false));
             }
             let file = scratch.with_added_extension(hex::encode(name));

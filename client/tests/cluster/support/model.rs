@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 
+use prost::Message as _;
 use quorate_core::checkpoint::Checkpoint;
 use quorate_core::entry::request_id;
+use quorate_core::frozen::{FreezeRecord, FreezeState, frozen_key};
 use quorate_core::hash::Hash;
 use quorate_core::key::{CosignerKey, VerifierKey};
-use quorate_core::name::ClusterOrigin;
+use quorate_core::name::{ClusterOrigin, LedgerName};
 use quorate_core::note::SignedNote;
 use quorate_core::policy::Policy;
 use quorate_core::state_tree::Query;
@@ -22,6 +24,8 @@ const AUTHOR: &str = "anonymous";
 pub(crate) struct LedgerModel {
     pub(crate) name: String,
     pub(crate) requests: BTreeMap<Hash, u64>,
+    /// Its latest freeze record.
+    pub(crate) freeze: Option<FreezeRecord>,
     ledger: Ledger,
 }
 
@@ -64,6 +68,17 @@ impl Model {
         model
     }
 
+    /// Records a freeze or thaw of `default`. The model still takes writes.
+    pub(crate) fn freeze(&mut self, state: FreezeState, reason: &str) {
+        let name = LedgerName::new("default").unwrap();
+        let record = FreezeRecord::new(&name, state, reason);
+        self.ledgers
+            .get_mut("_system")
+            .unwrap()
+            .next_block(&[vec![put(frozen_key(&name), record.encode_to_vec())]]);
+        self.ledgers.get_mut("default").unwrap().freeze = Some(record);
+    }
+
     pub(crate) fn create(&mut self, name: &str) {
         let log_key = KEYS.log_key(name);
         let fields = [name, log_key.verifier().name(), &log_key.verifier().to_string()];
@@ -83,7 +98,7 @@ impl LedgerModel {
     fn new(name: &str) -> Self {
         let mut ledger = Ledger::named(SEED, name);
         ledger.author = AUTHOR;
-        Self { name: name.to_owned(), requests: BTreeMap::new(), ledger }
+        Self { name: name.to_owned(), requests: BTreeMap::new(), freeze: None, ledger }
     }
 
     /// Commits one request in a block of its own. Gives its index, and whether it was known.

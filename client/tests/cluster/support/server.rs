@@ -87,6 +87,8 @@ pub(crate) struct State {
     pub(crate) cut_after: Option<usize>,
     /// A ledger of which it says, when asked for a key, that it was dropped.
     pub(crate) says_dropped: Option<&'static str>,
+    /// Whether it denies a get of a freeze record.
+    pub(crate) denies_freezes: bool,
     /// A key that it fails to read.
     pub(crate) unreadable: Option<&'static str>,
     /// The keys of each call of `Get` and `GetMany`.
@@ -165,6 +167,7 @@ impl Node {
             has_no_streams: false,
             withholds_proofs: false,
             says_dropped: None,
+            denies_freezes: false,
             unreadable: None,
             asked: Vec::new(),
             cut_after: None,

@@ -116,6 +116,9 @@ impl ledger_server::Ledger for Node {
     async fn get(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::GetResponse>, Status> {
         self.admit(false)?;
         let request = request.into_inner();
+        if self.state().denies_freezes && request.key.starts_with(b"frozen/") {
+            return Err(Status::permission_denied("no"));
+        }
         self.check_not_dropped(&request.ledger)?;
         self.check_keys(std::slice::from_ref(&request.key))?;
         let (mut response, checkpoint) =
@@ -344,6 +347,11 @@ impl ledger_server::Ledger for Node {
             .map(|ledger| v1::LedgerInfo {
                 name: ledger.name.clone(),
                 size: ledger.size(),
+                freeze: ledger.freeze.as_ref().map(|it| v1::LedgerFreeze {
+                    frozen: it.is_frozen(),
+                    reason: it.reason.clone(),
+                    revision: 1,
+                }),
                 ..v1::LedgerInfo::default()
             })
             .collect();

@@ -1,0 +1,178 @@
+//! Finds out whether a ledger was rotated, so that the name of a trail never silently stands for its first ledger.
+//!
+//! `_system` proves it. A client that cannot obtain that proof asks all nodes for their [claims](super::rotation_claims).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use quorate_core::frozen::frozen_key;
+use quorate_core::name::LedgerName;
+use quorate_core::position::{LogIndex, Micros};
+use quorate_core::trail;
+use quorate_time::clock;
+
+use super::freezes::{FreezeChange, freezes_in};
+use super::rotation_claims::Poll;
+use crate::client::Client;
+use crate::error::{Error, TrustError};
+use crate::ledger::Ledger;
+use crate::options::{Consistency, ReadLimits, ReadOptions};
+use crate::rotation_checks::{RotationCheck, Terms};
+use crate::session::LedgerState;
+
+/// A proof that is older than this may be a replay from before the rotation. No age limit of a check is shorter, because nodes sign the
+/// idle `_system` less often than a busy ledger.
+const SUSPECT_AGE: Duration = Duration::from_secs(60);
+
+/// The freeze that rotated a ledger. A later thaw does not undo it.
+#[derive(Debug, Clone)]
+pub struct Rotation {
+    /// The next ledger of the trail.
+    pub successor: String,
+    /// The time of the freeze.
+    pub time: Micros,
+    /// The log index of the freeze in `_system`.
+    pub index: LogIndex,
+}
+
+impl Rotation {
+    fn among(ledger: &str, changes: Vec<FreezeChange>) -> Option<Self> {
+        changes.into_iter().filter(|change| change.frozen).find_map(|change| {
+            let successor = trail::successor(ledger, &change.reason)?.to_owned();
+            Some(Self { successor, time: change.time, index: change.index })
+        })
+    }
+}
+
+impl Client {
+    /// Proves whether a ledger was rotated before this call.
+    ///
+    /// # Errors
+    /// [`Error`]. A client that cannot read `_system` gets the reason for that only if the nodes report a rotation.
+    pub async fn rotation_of(&self, ledger: &str) -> Result<Option<Rotation>, Error> {
+        let name = LedgerName::new(ledger).map_err(|error| Error::invalid("ledger", error.to_string()))?;
+        let rotation = match self.freeze_history(ledger).await {
+            Ok(changes) => Rotation::among(ledger, changes),
+            Err(cause) if prevents_proof(&cause) => {
+                let timeout = self.shared.settings.timeout;
+                let poll = Poll { client: self.clone(), ledger: name, checks: Arc::default(), timeout };
+                let is_rotated = Box::pin(poll.is_said_to_be_rotated(Some(&cause))).await?;
+                return if is_rotated { Err(cause) } else { Ok(None) };
+            }
+            Err(error) => return Err(error),
+        };
+        // The other handles of this client need not wait for their next check.
+        if let (Some(_), Some(state)) =
+            (&rotation, self.used_ledger(&name, &self.shared.membership.current()))
+        {
+            state.rotation.refusal.get_or_init(|| Error::rotated(ledger));
+        }
+        Ok(rotation)
+    }
+
+    async fn is_proven_rotated(&self, name: &LedgerName, terms: Terms) -> Result<bool, Error> {
+        // Without a quorum, nobody could renew the signatures of `_system` for a read that accepts stale ones.
+        let (consistency, suspect_age) = match terms.consistency {
+            Consistency::Linearizable => (Consistency::Linearizable, SUSPECT_AGE),
+            Terms::ANY_AGE => (Terms::ANY_AGE, Duration::MAX),
+            Consistency::MaxStaleness(bound) => (Terms::ANY_AGE, bound.min(SUSPECT_AGE)),
+        };
+        let mut system = self.auxiliary().ledger(LedgerName::SYSTEM);
+        system.limits =
+            ReadLimits { max_age: terms.max_age, consistency: Some(consistency), ignores_freshness: true };
+        let (key, options) = (frozen_key(name), ReadOptions::new().timeout(terms.timeout));
+        let mut read = system.get(&key, options).await?;
+        // An age limit would stop clients whose clock is wrong, whereas asking the other nodes only costs time.
+        let signed = read.checkpoint.as_ref().and_then(|checkpoint| checkpoint.effective_time());
+        if signed.is_some_and(|time| clock::now().as_secs().saturating_sub(time) > suspect_age.as_secs())
+            && let Some(newest) = system.newest_of_all(None).await?
+            && let Some(index) = newest.checkpoint().size.last_index()
+            && !read.size.contains(index)
+        {
+            read = system.get(&key, options.at(index)).await?;
+        }
+        if read.written.is_none() {
+            return Ok(false);
+        }
+        // A later thaw does not undo a rotation, so the whole history counts.
+        let as_of = read.size.last_index().into_iter().fold(options, ReadOptions::at);
+        Ok(Rotation::among(name.as_str(), freezes_in(&system, name, as_of).await?).is_some())
+    }
+}
+
+async fn check(poll: Poll, terms: Terms) -> Result<(), Error> {
+    let refusal = || Error::rotated(poll.ledger.as_str());
+    let mut cause = None;
+    if !terms.unverified && !poll.is_denied() {
+        match poll.client.is_proven_rotated(&poll.ledger, terms).await {
+            Ok(true) => return Err(poll.checks.refusal.get_or_init(refusal).clone()),
+            Ok(false) => return Ok(()),
+            Err(error) if prevents_proof(&error) => cause = Some(error),
+            Err(error) => return Err(error),
+        }
+    }
+    if poll.is_said_to_be_rotated(cause.as_ref()).await? { Err(refusal()) } else { Ok(()) }
+}
+
+/// Whether the client's policy, trust store or roles keep it from reading `_system`. A policy for one ledger has always been enough to
+/// use that ledger, and remains so until it is rotated.
+const fn prevents_proof(error: &Error) -> bool {
+    matches!(
+        error,
+        Error::Config(_) | Error::Denied { .. } | Error::TrustStore(TrustError::FirstContact { .. })
+    )
+}
+
+impl Ledger {
+    /// Applies the check of every read on its own, for a caller that goes on to use [`Ledger::single_ledger`] or other data.
+    ///
+    /// # Errors
+    /// If this handle was made from the name of a trail that [was rotated](Error::is_rotated); otherwise as [`Ledger::get`].
+    pub async fn require_unrotated(&self) -> Result<(), Error> {
+        if self.is_single_ledger() {
+            return Ok(());
+        }
+        self.begin_read(ReadOptions::new()).await?.confirm_unrotated().await
+    }
+
+    /// Starts or joins the check for a call. `read` has the options of a read of keys or of a transaction. Other calls,
+    /// and reads of the past, accept any replica's state.
+    ///
+    /// # Errors
+    /// If the rotation is already proven.
+    pub(crate) fn check_rotation(
+        &self,
+        state: &LedgerState,
+        read: Option<ReadOptions>,
+        timeout: Option<Duration>,
+    ) -> Result<Option<RotationCheck>, Error> {
+        if self.is_single_ledger() {
+            return Ok(None);
+        }
+        if let Some(refusal) = state.rotation.refusal.get() {
+            return Err(refusal.clone());
+        }
+        let settings = &state.shared.settings;
+        let consistency = |options: ReadOptions| {
+            options.consistency.or(self.limits.consistency).unwrap_or(settings.consistency)
+        };
+        let current = read.filter(|options| options.at.is_none());
+        let consistency = current.map_or(Terms::ANY_AGE, consistency);
+        let freshness = settings.freshness.filter(|_| consistency == Consistency::Linearizable);
+        let max_age = current.and(self.limits.max_age.into_iter().chain(freshness).min());
+        let terms = Terms {
+            consistency,
+            max_age: max_age.map(|limit| limit.max(SUSPECT_AGE)),
+            unverified: read.is_some_and(|options| options.unverified),
+            timeout: timeout.unwrap_or_default().max(settings.timeout),
+        };
+        Ok(state.rotation.join(terms, || -> BoxFuture<'static, _> {
+            let (ledger, checks) = (state.origin.ledger().clone(), Arc::clone(&state.rotation));
+            Box::pin(check(
+                Poll { client: self.client().clone(), ledger, checks, timeout: terms.timeout },
+                terms,
+            ))
+        }))
+    }
+}
