@@ -17,6 +17,9 @@ use crate::{
 /// The prefix of the keys of all [`DropRecord`]s; the ledger's name follows.
 pub const DROPPED_PREFIX: &[u8] = b"dropped/";
 
+/// The prefix of the keys of all [`ExpiryRecord`]s; the ledger's name follows.
+pub const EXPIRED_PREFIX: &[u8] = b"expired/";
+
 /// The maximum length of an archive's location, in bytes.
 pub const MAX_LOCATION: usize = 1_024;
 
@@ -41,6 +44,14 @@ pub struct DropRecord {
     /// The inclusion path of that leaf.
     #[prost(bytes = "bytes", repeated, tag = "6")]
     pub commit_path: Vec<Bytes>,
+}
+
+/// The system record by which an administrator ends the retention of a dropped ledger, so that backups delete their copies. It is final.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct ExpiryRecord {
+    /// The name of the ledger, as in the key.
+    #[prost(string, tag = "1")]
+    pub ledger: String,
 }
 
 /// Why a [`DropRecord`] is invalid.
@@ -189,4 +200,10 @@ fn is_printable(location: &str) -> bool {
 #[must_use]
 pub fn dropped_key(ledger: &LedgerName) -> Vec<u8> {
     [DROPPED_PREFIX, ledger.as_str().as_bytes()].concat()
+}
+
+/// The key of a ledger's [`ExpiryRecord`].
+#[must_use]
+pub fn expired_key(ledger: &LedgerName) -> Vec<u8> {
+    [EXPIRED_PREFIX, ledger.as_str().as_bytes()].concat()
 }

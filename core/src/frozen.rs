@@ -54,6 +54,12 @@ impl FreezeRecord {
     pub fn is_frozen(&self) -> bool {
         self.state == i32::from(FreezeState::Frozen)
     }
+
+    /// Whether this freeze rotates its ledger to the next one of a [trail](crate::trail).
+    #[must_use]
+    pub fn is_rotation(&self) -> bool {
+        self.is_frozen() && crate::trail::successor(&self.ledger, &self.reason).is_some()
+    }
 }
 
 /// The key of a ledger's document.

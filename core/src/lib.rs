@@ -63,4 +63,5 @@ pub mod restore;
 pub mod seal;
 pub mod state_tree;
 pub mod text;
+pub mod trail;
 pub mod tree;

@@ -8,6 +8,7 @@ use quorate_core::{
     hash::Hash,
     name::LedgerName,
     position::{BlockHeight, LogIndex, Micros, Revision, TreeSize},
+    trail,
 };
 
 use crate::{access::Denial, registry::CosignerSet};
@@ -90,8 +91,9 @@ pub enum Rejection {
     #[error("the cluster was restored or recovered and is being founded: send the request again in a moment")]
     NotContinued,
     #[error(
-        "ledger {ledger} is frozen and takes no writes{}; an operator thaws it (`quorate ledger thaw {ledger}`)",
-        because(.reason)
+        "ledger {ledger} is frozen and takes no writes{}; {}",
+        because(.reason),
+        remedy(.ledger, .reason)
     )]
     Frozen {
         ledger: LedgerName,
@@ -112,6 +114,13 @@ pub enum Rejection {
 
 fn because(reason: &str) -> String {
     if reason.is_empty() { String::new() } else { format!(" (\"{}\")", reason.escape_debug()) }
+}
+
+fn remedy(ledger: &LedgerName, reason: &str) -> String {
+    match trail::successor(ledger.as_str(), reason) {
+        Some(_) => "a rotation is final, so write to the current ledger of the trail".to_owned(),
+        None => format!("an operator thaws it (`quorate ledger thaw {ledger}`)"),
+    }
 }
 
 /// The state of a key when it was the request's turn.

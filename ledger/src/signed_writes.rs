@@ -8,14 +8,15 @@ use std::cmp::Reverse;
 
 use prost::{Message, bytes::Bytes};
 use quorate_core::{
-    access::OPERATOR,
+    access::{OPERATOR, Right},
     authorship::{BatchSignature, RequestSignature, SignatureError, SignedMeta, WriteDigest, request_digest},
     batch::RootVerifier,
-    hardening::{AdminSignature, SystemView},
+    hardening::{AdminSignature, HardeningError, SystemView},
     hash::Hash,
     login::LoginMeta,
     name::{LedgerName, Origin},
     position::Micros,
+    trail::{self, StandIn},
 };
 
 use crate::{
@@ -95,11 +96,36 @@ pub(crate) fn authorise(
     let key = verify_meta(access, view, request, ledger, verifier)?;
     if erases {
         hardening::check_erasure(view, request, ledger, key.as_ref().map(|key| key.id), time)?;
+        check_stand_ins(view, request, ledger)?;
     } else if let Some(key) = &key {
         check_holder(view, request, key, time)?;
     }
     marks::verify(access, request, ledger, key.is_some())?;
     Ok(if key.is_some() { Signed::Yes } else { Signed::No })
+}
+
+/// Erasing a [stand-in](quorate_core::trail) destroys a value of another ledger, so the author must be allowed to erase it there too.
+fn check_stand_ins(
+    view: &SystemView<'_>,
+    request: &Request,
+    ledger: &LedgerName,
+) -> Result<(), HardeningError> {
+    if request.author == OPERATOR || trail::of_control(ledger.as_str()).is_none() {
+        return Ok(());
+    }
+    let grants = view.grants(&request.author);
+    let erased = request.writes.iter().filter(|write| write.erase.is_some());
+    for stand_in in erased.filter_map(|write| StandIn::parse(&write.key)) {
+        let Ok(target) = LedgerName::new(&stand_in.ledger) else { continue };
+        if !grants
+            .iter()
+            .any(|it| it.allows(Right::Erase, &target) && stand_in.put_key().starts_with(&it.key_prefix))
+        {
+            let action = format!("this erasure in ledger {target}");
+            return Err(HardeningError::NotGranted { principal: request.author.clone(), action });
+        }
+    }
+    Ok(())
 }
 
 /// Checks that the metadata is exactly that of this request, and returns the key that signed it.

@@ -13,6 +13,7 @@
 //! | `ledgers/<name>` | [`LedgerRecord`] | the ledger is born in this block; written once, and again only after a restore |
 //! | `frozen/<name>` | [`FreezeRecord`] | whether the ledger takes transactions, from the next block on |
 //! | `dropped/<name>` | [`DropRecord`] | nodes keep only the last checkpoint of the frozen ledger; written once and never again |
+//! | `expired/<name>` | [`ExpiryRecord`] | none; backups delete their copies of the dropped ledger |
 //! | `access` | [`AccessRecord`] | whether the cluster asks who is calling, from the next block on |
 //! | `principals/<name>` | [`PrincipalRecord`] | what a principal may do |
 //! | `credentials/<id>` | [`CredentialRecord`] | by which key a principal is known |
@@ -45,13 +46,14 @@ use std::{collections::BTreeMap, fmt::Display, sync::Arc};
 
 use prost::{Message, bytes::Bytes};
 use quorate_core::{
-    dropped::{DROPPED_PREFIX, DropRecord, DroppedLedger},
+    dropped::{DROPPED_PREFIX, DropRecord, DroppedLedger, EXPIRED_PREFIX, ExpiryRecord},
     hardening::{ADMIN_SIGNATURE_KEY, AdminSignature, HARDENING_KEY, HardeningRecord},
     hash::Hash,
     login::LoginError,
     name::{ClusterId, LedgerName},
     position::{Epoch, LogIndex, Micros},
     restore::{RESTORE_KEY, RestoreRecord},
+    trail,
 };
 
 use self::{
@@ -286,6 +288,7 @@ fn change_of(
         }
         key if key.starts_with(FROZEN_PREFIX) => freeze(write, rules).map(Some),
         key if key.starts_with(DROPPED_PREFIX) => drop_ledger(write, rules).map(Some),
+        key if key.starts_with(EXPIRED_PREFIX) => expiry(write, rules).map(|()| None),
         ACCESS_KEY => Ok(Some(SystemChange::Closed(write.document::<AccessRecord>()?.closed))),
         key if key.starts_with(PRINCIPAL_PREFIX) => principal(write).map(Some),
         key if key.starts_with(CREDENTIAL_PREFIX) => credential(write, rules).map(Some),
@@ -402,6 +405,15 @@ fn freeze(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<SystemCh
     if record.reason.len() > MAX_FREEZE_REASON {
         return value(format!("reason: at most {MAX_FREEZE_REASON} bytes, not {}", record.reason.len()));
     }
+    // Readers and proofs of a trail rely on the end of a rotated ledger. Without signed writes, some nodes may not know this rule.
+    let successor =
+        rules.cluster.frozen.get(&name).and_then(|reason| trail::successor(name.as_str(), reason));
+    if let Some(successor) = successor
+        && rules.cluster.access.has_signed_writes()
+        && record != FreezeRecord::new(&name, FreezeState::Frozen, trail::rotation_reason(successor))
+    {
+        return Err(write.wrong("key", format!("ledger {name} was rotated to {successor}, which is final")));
+    }
     match FreezeState::try_from(record.state) {
         Ok(FreezeState::Frozen) => Ok(SystemChange::Frozen(name, record.reason)),
         Ok(FreezeState::Thawed) => Ok(SystemChange::Thawed(name)),
@@ -427,6 +439,18 @@ fn drop_ledger(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<Sys
         return Err(write.invalid(format!("it must name ledger {name} with size {size} and root {root}")));
     }
     Ok(SystemChange::Dropped(Arc::new(dropped)))
+}
+
+/// Signed writes guarantee both that an administrator has signed the record, and that every node knows it.
+fn expiry(write: &DocumentWrite<'_>, rules: &SystemRules<'_>) -> Result<(), NotCommitted> {
+    let name = write.name(EXPIRED_PREFIX)?;
+    if write.document::<ExpiryRecord>()?.ledger != name.as_str() {
+        return Err(write.invalid(format!("it must name ledger {name}")));
+    }
+    if !rules.cluster.access.has_signed_writes() || !rules.cluster.dropped.contains_key(&name) {
+        return Err(write.wrong("key", "only a dropped ledger of a cluster with signed writes can expire"));
+    }
+    Ok(())
 }
 
 /// Judges the first transaction of a cluster that continues another.
@@ -551,6 +575,7 @@ pub fn check_known(key: &[u8], document: &Bytes, features: Features) -> Result<(
         key if key.starts_with(LEDGER_PREFIX) => decode::<LedgerRecord>(key, document).map(drop),
         key if key.starts_with(FROZEN_PREFIX) => decode::<FreezeRecord>(key, document).map(drop),
         key if key.starts_with(DROPPED_PREFIX) => decode::<DropRecord>(key, document).map(drop),
+        key if key.starts_with(EXPIRED_PREFIX) => decode::<ExpiryRecord>(key, document).map(drop),
         ACCESS_KEY => decode::<AccessRecord>(key, document).map(drop),
         key if key.starts_with(PRINCIPAL_PREFIX) => decode::<PrincipalRecord>(key, document).map(drop),
         key if key.starts_with(CREDENTIAL_PREFIX) => decode::<CredentialRecord>(key, document).map(drop),

@@ -53,7 +53,7 @@ impl ErasureProof {
         parse().ok_or(ProofError::Invalid("the proof of the trail's erasures is malformed"))
     }
 
-    /// The puts of `ledger` that are proven to be erased. Each applies only to a put that it [matches](EventRef::matches).
+    /// The puts of `ledger` that are proven to be erased. Each applies only to a put that it [matches](quorate_core::trail::StandIn::matches).
     ///
     /// # Errors
     /// [`ProofError`]. The policy must list the log of `_system`.

@@ -1,37 +1,32 @@
-//! Erasures in rotated ledgers, which take no more transactions.
-//!
-//! Such a value is erased by writing an empty *stand-in* key to the control ledger, and erasing that. Only the erase operation counts,
-//! so nodes require the same role and signature as for any erasure, and a writer or a leader cannot hide an event.
+//! Reads the [erasures in rotated ledgers](quorate_core::trail) from a trail's control ledger.
 
 use std::collections::BTreeMap;
+use std::ops::Deref;
 
 use futures::StreamExt as _;
-use quorate_client::{Delivery, Error, Hash, Ledger, LogIndex, OpKind, OperationRecord, ReadOptions};
+use quorate_client::{Delivery, Error, Hash, Ledger, LogIndex, Micros, OpKind, OperationRecord, ReadOptions};
+use quorate_core::trail::{STAND_IN_PREFIX, StandIn};
 use quorate_keys::Key;
 use quorate_keys::registry::TRAIL_ERASED;
 
 use crate::trail::Trail;
 
-/// The part of a key that fits into its stand-in beside the other fields.
-const KEY_BYTES: usize = 768;
-
-/// A put in one of a trail's ledgers. Its digest distinguishes it from a put that takes the same place after a restore, and its key
-/// lets a grant confine an eraser to a prefix.
+/// A put in one of a trail's ledgers.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct EventRef {
-    pub ledger: String,
-    pub index: LogIndex,
-    /// The position of the operation in its transaction.
-    pub position: u32,
-    digest: [u8; 32],
-    key: Vec<u8>,
+pub struct EventRef(StandIn);
+
+impl Deref for EventRef {
+    type Target = StandIn;
+
+    fn deref(&self) -> &StandIn {
+        &self.0
+    }
 }
 
 impl EventRef {
     #[must_use]
     pub fn new(ledger: &str, index: LogIndex, position: u32, key: &[u8], value_digest: &Hash) -> Self {
-        let key = key[..key.len().min(KEY_BYTES)].to_vec();
-        Self { ledger: ledger.to_owned(), index, position, digest: *value_digest.as_bytes(), key }
+        Self(StandIn::new(ledger, index, position, key, value_digest))
     }
 
     /// An operation of the transaction at `index`.
@@ -40,39 +35,30 @@ impl EventRef {
         Self::new(ledger, index, put.position, &put.key, &put.value_digest)
     }
 
-    /// Whether the put that was found at this place is the one that is meant.
-    #[must_use]
-    pub fn matches(&self, key: &[u8], value_digest: &Hash) -> bool {
-        *self == Self::new(&self.ledger, self.index, self.position, key, value_digest)
-    }
-
     /// The key that is erased in the place of this put.
     #[must_use]
     pub fn stand_in(&self) -> Key {
-        let Self { ledger, index, position, digest, key } = self;
-        TRAIL_ERASED.key(key).join(format!("/{ledger}/{}/{position}/{}", index.get(), hex::encode(digest)))
+        TRAIL_ERASED.key(&self.0.to_key()[STAND_IN_PREFIX.len()..])
     }
 
     /// The inverse of [`EventRef::stand_in`]. It accepts no other spelling.
     #[must_use]
     pub fn of_stand_in(stand_in: &[u8]) -> Option<Self> {
-        let mut parts =
-            stand_in.strip_prefix(TRAIL_ERASED.prefix().as_bytes())?.rsplitn(5, |byte| *byte == b'/');
-        let mut text = || str::from_utf8(parts.next()?).ok();
-        let digest = Hash::from_hex(text()?).ok()?;
-        let position = text()?.parse().ok()?;
-        let index = LogIndex::new(text()?.parse().ok()?);
-        let ledger = text()?;
-        let event = Self::new(ledger, index, position, parts.next()?, &digest);
-        (event.stand_in().as_ref() == stand_in).then_some(event)
+        StandIn::parse(stand_in).map(Self)
     }
 }
 
 /// The erasures that a trail's control ledger records. They are read from its log, so no later write can undo one.
 #[derive(Debug, Clone, Default)]
 pub struct Erasures {
-    by_ledger: BTreeMap<String, BTreeMap<EventRef, LogIndex>>,
+    by_ledger: BTreeMap<String, BTreeMap<EventRef, Recorded>>,
     next: LogIndex,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Recorded {
+    first: LogIndex,
+    last: Micros,
 }
 
 impl Erasures {
@@ -114,7 +100,8 @@ impl Erasures {
                         transaction.operations.iter().filter(|operation| operation.kind == OpKind::Erase);
                     for event in erased.filter_map(|operation| EventRef::of_stand_in(&operation.key)) {
                         let in_ledger = self.by_ledger.entry(event.ledger.clone()).or_default();
-                        in_ledger.entry(event).or_insert(transaction.index);
+                        let recorded = Recorded { first: transaction.index, last: transaction.time };
+                        in_ledger.entry(event).or_insert(recorded).last = recorded.last;
                         has_changed = true;
                     }
                 }
@@ -125,15 +112,26 @@ impl Erasures {
         Ok(has_changed)
     }
 
+    /// The time of the latest erasure of this put.
+    #[must_use]
+    pub fn last_erased(&self, event: &EventRef) -> Option<Micros> {
+        Some(self.by_ledger.get(&event.ledger)?.get(event)?.last)
+    }
+
     /// The log index, in the control ledger, of the first erasure of this put.
     #[must_use]
     pub fn erased_at(&self, event: &EventRef) -> Option<LogIndex> {
-        self.by_ledger.get(&event.ledger)?.get(event).copied()
+        Some(self.by_ledger.get(&event.ledger)?.get(event)?.first)
+    }
+
+    /// All erasures, each with the result of [`Erasures::erased_at`].
+    pub fn iter(&self) -> impl Iterator<Item = (&EventRef, LogIndex)> {
+        self.by_ledger.values().flatten().map(|(event, recorded)| (event, recorded.first))
     }
 
     /// The erasures in one ledger in the order of its log, each with the result of [`Erasures::erased_at`]. An erasure applies only to a
-    /// put that it [matches](EventRef::matches).
+    /// put that it [matches](StandIn::matches).
     pub fn in_ledger<'a>(&'a self, ledger: &str) -> impl Iterator<Item = (&'a EventRef, LogIndex)> + use<'a> {
-        self.by_ledger.get(ledger).into_iter().flatten().map(|(event, erased_at)| (event, *erased_at))
+        self.by_ledger.get(ledger).into_iter().flatten().map(|(event, recorded)| (event, recorded.first))
     }
 }

@@ -161,7 +161,7 @@ impl<'a> KeyReader<'a> {
             if self.operation(&entry, key)?.1.kind == OpKind::Put {
                 match self.erased_by(at, key)? {
                     Some(by) => page.erasures.push(self.showing(by, key)?.into()),
-                    None => write.operations[0].contents = Some(self.value(&entry, key)?),
+                    None => write.operations[0].contents = self.value(&entry, key)?,
                 }
             }
             page.writes.push(write.into());
@@ -226,13 +226,13 @@ impl<'a> KeyReader<'a> {
         self.index.check_erasure(&entry, written, key).map(|()| Some(by))
     }
 
-    /// The verified value of a put that the ledger does not erase.
-    fn value(&self, entry: &EntryParts, key: &[u8]) -> Result<Contents, Error> {
+    /// The verified value of a put that the ledger does not erase. If it is missing, the caller looks for its erasure in the trail.
+    fn value(&self, entry: &EntryParts, key: &[u8]) -> Result<Option<Contents>, Error> {
         let (position, operation) = self.operation(entry, key)?;
         match entry.contents.get(position).and_then(Option::as_ref) {
-            Some(contents) if contents.opens(&operation) => Ok(contents.clone()),
+            Some(contents) if contents.opens(&operation) => Ok(Some(contents.clone())),
             Some(_) => Err(self.index.lacks("a value that matches its digest")),
-            None => Err(Error::missing_from_archive(self.index.replica.endpoint(), key, entry.index)),
+            None => Ok(None),
         }
     }
 
@@ -250,7 +250,10 @@ impl<'a> KeyReader<'a> {
             _ if operation.kind == OpKind::Delete => item.state = KeyState::Deleted,
             _ if operation.is_expired_at(self.expired_by) => item.state = KeyState::Expired,
             Some(by) => (item.state, item.erased_by) = (KeyState::Erased, Some(self.showing(by, key)?)),
-            None => (item.state, item.contents) = (KeyState::Present, Some(self.value(&entry, key)?)),
+            None => {
+                item.contents = self.value(&entry, key)?;
+                item.state = if item.contents.is_some() { KeyState::Present } else { KeyState::Erased };
+            }
         }
         Ok(item)
     }

@@ -1,11 +1,11 @@
 //! Calls about the cluster: its ledgers, and the status of its replicas.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate_core::dropped::DROPPED_PREFIX;
+use quorate_core::dropped::{DROPPED_PREFIX, EXPIRED_PREFIX};
 use quorate_core::frozen::{FROZEN_PREFIX, FreezeRecord};
 use quorate_core::name::LedgerName;
 use quorate_core::position::{NodeId, Revision, TreeSize};
@@ -49,6 +49,8 @@ pub struct LedgerInfo {
     pub freeze: Option<Freeze>,
     /// Where its archive is, if it was dropped. A dropped ledger is also frozen.
     pub archive: Option<String>,
+    /// Whether `_system` proves that the retention of the dropped ledger has [ended](crate::Ledger::expire).
+    pub is_expired: bool,
     /// Whether the name, origin, key, freeze and drop are proven by the registry in `_system`. The policy must list the log
     /// of `_system` for that.
     pub verified: bool,
@@ -107,6 +109,7 @@ impl Client {
         let mut freezes = self.freezes(answered.replica.endpoint()).await?;
         // Only a frozen ledger can be dropped, so most clusters need no further call.
         let mut dropped = BTreeMap::new();
+        let mut expired = BTreeSet::new();
         if !freezes.is_empty() {
             let records =
                 system.scan(Query::Prefix(DROPPED_PREFIX.to_vec()), ReadOptions::new()).all().await?;
@@ -114,6 +117,11 @@ impl Client {
                 let ledger = dropped::parse(&record.value)?;
                 dropped.insert(ledger.name().to_string(), ledger.location().to_owned());
             }
+        }
+        if !dropped.is_empty() {
+            let records =
+                system.scan(Query::Prefix(EXPIRED_PREFIX.to_vec()), ReadOptions::new()).all().await?;
+            expired.extend(records.into_iter().map(|entry| entry.key.slice(EXPIRED_PREFIX.len()..)));
         }
         // Like `_system`, the audit trail is the cluster's own.
         let audit = registry::key_of(&LedgerName::audit());
@@ -129,6 +137,7 @@ impl Client {
                 let (size, freeze) = (size_of(&record.name), freezes.remove(&record.name));
                 Ok(LedgerInfo {
                     archive: dropped.remove(&record.name),
+                    is_expired: expired.contains(record.name.as_bytes()),
                     ..LedgerInfo::proven(record, size, freeze)
                 })
             })
@@ -218,13 +227,14 @@ impl LedgerInfo {
                 revision: Revision::new(freeze.revision),
             }),
             archive: Some(info.archive).filter(|location| !location.is_empty()),
+            is_expired: false,
             verified: false,
         }
     }
 
     fn proven(record: LedgerRecord, size: Option<TreeSize>, freeze: Option<Freeze>) -> Self {
         let LedgerRecord { name, origin, log_vkey } = record;
-        Self { name, origin, log_vkey, size, freeze, archive: None, verified: true }
+        Self { name, origin, log_vkey, size, freeze, archive: None, is_expired: false, verified: true }
     }
 
     /// Whether the ledger is frozen now.

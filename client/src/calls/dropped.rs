@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 
 use futures::future::BoxFuture;
 use prost::Message as _;
-use quorate_core::dropped::{DropRecord, DroppedLedger, dropped_key};
+use quorate_core::dropped::{DropRecord, DroppedLedger, ExpiryRecord, dropped_key, expired_key};
 use quorate_core::name::LedgerName;
 use quorate_core::note::SignedNote;
 use quorate_core::position::TreeSize;
@@ -34,6 +34,25 @@ impl Ledger {
         let name =
             LedgerName::new(self.name()).map_err(|error| Error::invalid("ledger", error.to_string()))?;
         Ok(self.client().proven_drop(&name).await?.map(|known| Arc::clone(&known.ledger)))
+    }
+
+    /// Ends the retention of this dropped ledger, so that backups delete their copies of it. It cannot be undone.
+    ///
+    /// # Errors
+    /// [`Error::Denied`] if the caller is not an administrator. Another [`Error`] if the ledger was not dropped.
+    pub async fn expire(&self) -> Result<(), Error> {
+        let Some(dropped) = self.dropped().await? else {
+            return Err(Error::invalid(
+                "ledger",
+                format!("ledger {} was not dropped, so it cannot expire", self.name()),
+            ));
+        };
+        let record = ExpiryRecord { ledger: self.name().to_owned() };
+        let request = v1::ExpireLedgerRequest { ledger: record.ledger.clone() };
+        let expired = self.client().administer(request, |_, records, _| {
+            Ok(vec![records.next_write(&expired_key(dropped.name()), record.encode_to_vec())])
+        });
+        expired.await.map(drop)
     }
 }
 

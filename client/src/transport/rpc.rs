@@ -183,6 +183,7 @@ unary! {
     FreezeRequest => freeze -> FreezeResponse;
     ThawRequest => thaw -> FreezeResponse;
     DropLedgerRequest => drop_ledger -> DropLedgerResponse;
+    ExpireLedgerRequest => expire_ledger -> ChangeAccessResponse;
     ListAccessRequest => list_access -> ListAccessResponse;
     ChangeAccessRequest => change_access -> ChangeAccessResponse;
     HardenRequest => harden -> ChangeAccessResponse;

@@ -62,6 +62,7 @@ signed! {
     FreezeRequest => admin.freeze;
     ThawRequest => admin.thaw;
     DropLedgerRequest => admin.drop_ledger;
+    ExpireLedgerRequest => admin.expire_ledger;
     ChangeAccessRequest => admin.change_access;
     HardenRequest => admin.harden;
     AcceptRestoreRequest => admin.accept_restore;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_core::answer::Reading;
+use quorate_core::answer::{Reading, TrailErasures};
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::TreeSize;
 use quorate_proto::v1;
@@ -36,8 +36,12 @@ impl Read<Option<Value>> {
     }
 
     /// From an answer without proofs.
-    pub(crate) fn claimed(item: Option<v1::Item>, size: u64) -> Result<Self, Distrust> {
-        let entry = item.map(unverified_entry).transpose()?;
+    pub(crate) fn claimed(
+        item: Option<v1::Item>,
+        size: u64,
+        erased: &TrailErasures,
+    ) -> Result<Self, Distrust> {
+        let entry = item.map(|item| unverified_entry(item, erased)).transpose()?;
         let size = TreeSize::new(size);
         Ok(match entry {
             Some(Entry { value, state, written, .. }) => {

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_core::answer::{Bundle, Contents, LeafProof, Proven, RevealedOperation, TransactionProof};
+use quorate_core::answer::{
+    Bundle, Contents, LeafProof, Proven, RevealedOperation, TrailErasures, TransactionProof,
+};
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::LogIndex;
 use quorate_proto::convert::{ItemParts, WireError};
@@ -18,6 +20,8 @@ pub struct AnswerCheckpoint {
     pub certified: Arc<CertifiedCheckpoint>,
     /// The commit leaf at size − 1. It is verified with the rest of the answer.
     pub commit: LeafProof,
+    /// The [missing values](crate::MissingValue) whose erasure the caller has proven.
+    pub erased_in_trail: TrailErasures,
 }
 
 /// The log index that a read is as of, with the leaf there.
@@ -30,13 +34,19 @@ pub struct AsOfIndex {
 }
 
 impl AnswerCheckpoint {
+    /// A checkpoint under which no value may be missing, unless the answer proves its erasure.
+    pub const fn new(certified: Arc<CertifiedCheckpoint>, commit: LeafProof) -> Self {
+        Self { certified, commit, erased_in_trail: TrailErasures::new() }
+    }
+
     /// Verifies all parts of an answer.
     pub(crate) fn verify(&self, parts: AnswerParts, as_of: Option<&AsOfIndex>) -> Result<Proven, Distrust> {
         let AnswerParts { mut bundle, transactions } = parts;
         bundle.commit = Some(self.commit.clone());
         bundle.point = as_of.and_then(|as_of| as_of.leaf.clone());
         bundle.transactions.extend(transactions.into_values());
-        Ok(Proven::open(CertifiedCheckpoint::clone(&self.certified), bundle)?)
+        let proven = Proven::open(CertifiedCheckpoint::clone(&self.certified), bundle)?;
+        Ok(proven.erased_in_trail(self.erased_in_trail.clone()))
     }
 }
 

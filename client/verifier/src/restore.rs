@@ -49,7 +49,7 @@ pub fn restore<E: Error + 'static>(
 ) -> Result<Option<RestoreRecord>, Box<dyn Error>> {
     let parts = CheckpointParts::try_from(&response.checkpoint.ok_or("the response has no checkpoint")?)?;
     let certified = Arc::new(certify(policy, cluster, parse_note(&parts.note)?)?);
-    let checkpoint = AnswerCheckpoint { certified, commit: parts.commit };
+    let checkpoint = AnswerCheckpoint::new(certified, parts.commit);
     let readings = get_many(&checkpoint, None, &KEYS, response.answers)?;
     let mut values = readings.into_iter().map(|reading| Entry::from(reading).value);
     let record = values.next().flatten().map(|value| RestoreRecord::decode(value.value)).transpose()?;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::contents::{Content, Contents, Pool};
+use super::contents::{Content, Contents, Pool, TrailErasures};
 use super::error::{AnswerError, key_text};
 use super::reading::{Absent, Erased, Reading, Value};
 use super::state::CertifiedState;
@@ -48,6 +48,7 @@ pub struct Proven {
     writes: BTreeMap<Vec<u8>, BTreeMap<LogIndex, usize>>,
     /// (key, log index of a write) → where it was erased.
     erasures: BTreeMap<(Vec<u8>, LogIndex), LogIndex>,
+    erased_in_trail: TrailErasures,
     contents: Pool,
     pub(super) point: Option<LeafProof>,
 }
@@ -67,6 +68,7 @@ impl Proven {
             transactions: BTreeMap::new(),
             writes: BTreeMap::new(),
             erasures: BTreeMap::new(),
+            erased_in_trail: TrailErasures::new(),
             contents: Pool::new(bundle.contents),
             point: bundle.point,
         };
@@ -74,6 +76,13 @@ impl Proven {
             proven.add_transaction(proof)?;
         }
         Ok(proven)
+    }
+
+    /// Accepts that these values are missing. No bundle can prove that, because another ledger records their erasure, so the caller
+    /// must have proven it.
+    #[must_use]
+    pub fn erased_in_trail(self, erasures: TrailErasures) -> Self {
+        Self { erased_in_trail: erasures, ..self }
     }
 
     /// The checkpoint all of it is proven under.
@@ -228,10 +237,13 @@ impl Proven {
         if let Some(contents) = shown.or_else(|| self.contents.open(operation)) {
             return Ok(Content::Value(contents));
         }
-        self.erasure(write).map(|at| Content::Erased { at }).ok_or_else(|| AnswerError::MissingContents {
-            key: key_text(&operation.key),
-            index: write.index(),
-        })
+        if let Some(at) = self.erasure(write) {
+            return Ok(Content::Erased { at });
+        }
+        match self.erased_in_trail.get(&(write.index(), operation.key.clone(), operation.value_digest)) {
+            Some(&at) => Ok(Content::ErasedInTrail { at }),
+            None => Err(AnswerError::MissingContents { key: key_text(&operation.key), index: write.index() }),
+        }
     }
 
     /// What a reader sees of a write at this time.
@@ -246,6 +258,7 @@ impl Proven {
         match self.content_of(&write, shown)? {
             Content::Deleted => Ok(Reading::Absent(Absent::Deleted(write))),
             Content::Erased { at } => Ok(Reading::Erased(Erased::new(write, at))),
+            Content::ErasedInTrail { at } => Ok(Reading::Erased(Erased::in_trail(write, at))),
             Content::Value(contents) => {
                 let contents = contents.clone();
                 Ok(Reading::Value(Value::new(write, contents)))

@@ -56,7 +56,15 @@ pub enum Content<'a> {
         /// The transaction with the erase operation.
         at: LogIndex,
     },
+    /// A put in a rotated ledger whose contents were destroyed, by a proven erasure of its [stand-in](crate::trail::StandIn).
+    ErasedInTrail {
+        /// The transaction of the trail's control ledger with the erase operation.
+        at: LogIndex,
+    },
 }
+
+/// Puts whose stand-ins were erased, by log index, key and value digest, each with the log index of that erasure in the control ledger.
+pub type TrailErasures = BTreeMap<(LogIndex, Vec<u8>, Hash), LogIndex>;
 
 /// The contents that came with an answer, by their digests.
 ///

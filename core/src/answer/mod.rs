@@ -42,7 +42,7 @@ mod transaction;
 pub use as_of::AsOf;
 pub use bundle::{Bundle, Proven};
 pub use commit::{AddedToOperation, CommitAnswer, RebuiltTransaction, SentOperation, SentRequest};
-pub use contents::{Content, Contents};
+pub use contents::{Content, Contents, TrailErasures};
 pub use error::AnswerError;
 pub use history::{HistoryCursor, HistoryEntry, HistoryPage};
 pub use range::{Direction, KeyRange};

@@ -41,6 +41,7 @@ pub enum Absent {
 pub struct Erased {
     write: ProvenWrite,
     at: LogIndex,
+    is_in_trail: bool,
 }
 
 impl Reading {
@@ -114,7 +115,17 @@ impl Value {
 
 impl Erased {
     pub(crate) const fn new(write: ProvenWrite, at: LogIndex) -> Self {
-        Self { write, at }
+        Self { write, at, is_in_trail: false }
+    }
+
+    pub(crate) const fn in_trail(write: ProvenWrite, at: LogIndex) -> Self {
+        Self { write, at, is_in_trail: true }
+    }
+
+    /// Whether the value was erased through its [trail](crate::trail), so that [`Erased::at`] is a log index of the control ledger.
+    #[must_use]
+    pub const fn is_in_trail(&self) -> bool {
+        self.is_in_trail
     }
 
     /// The put whose value was erased.

@@ -13,6 +13,7 @@ use quorate_core::{
     hash::Hash,
     name::LedgerName,
     position::TreeSize,
+    trail,
 };
 use quorate_ledger::outcome::RequestOutcome;
 
@@ -66,6 +67,14 @@ impl MembershipService {
         let ledger = view.ledger(name).ok_or_else(|| Refusal::UnknownLedger(name.clone()))?;
         if !view.cluster().frozen.contains_key(name) {
             return Err(Refusal::NotFrozen(name.clone()));
+        }
+        if let Some(trail) = trail::of_control(name.as_str())
+            && let Ok(first) = LedgerName::new(trail)
+            && view.rotation(&first)?.is_some()
+        {
+            return Err(Refusal::Rules(format!(
+                "ledger {name} records the erasures of the trail {trail}, and cannot be dropped"
+            )));
         }
         if archived != (ledger.size(), ledger.head().frontier.root()) {
             return Err(Refusal::OtherArchive {

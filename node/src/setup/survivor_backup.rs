@@ -22,6 +22,7 @@ use quorate_core::{
     note::SignedNote,
     policy::Policy,
     position::{Epoch, LogIndex, Revision, TreeSize},
+    trail::{self, StandIn},
 };
 use quorate_ledger::system::ledger_key;
 use quorate_proto::{
@@ -184,6 +185,7 @@ fn choose_ends(
     policy: &Policy,
 ) -> Result<Option<Ends>, StoreFault> {
     let mut limit = system.size();
+    let erasures = view.erased_in_trails()?;
     'earlier: while let Some(note) = complete_end(system, limit, notes, policy)? {
         let size = note.checkpoint().size;
         let listed = |key: &[u8]| {
@@ -191,13 +193,17 @@ fn choose_ends(
             Ok::<_, StoreFault>(index.filter(|index| size.contains(*index)))
         };
         let mut ends = Ends::from([(LedgerName::system(), note)]);
-        for ledger in view.ledgers().iter().filter(|ledger| !ledger.head().name.is_registry()) {
+        let mut ledgers: Vec<_> =
+            view.ledgers().iter().filter(|ledger| !ledger.head().name.is_registry()).collect();
+        // Control ledgers come first, because their ends decide which values other ledgers may lack.
+        ledgers.sort_by_key(|ledger| trail::of_control(ledger.head().name.as_str()).is_none());
+        for ledger in ledgers {
             let name = &ledger.head().name;
             let (Some(created), None) = (listed(&ledger_key(name))?, listed(&dropped_key(name))?) else {
                 continue;
             };
             let end = match ledger.dropped() {
-                None => complete_end(ledger, ledger.size(), notes, policy)?,
+                None => complete_end(ledger, explained_size(view, ledger, &erasures, &ends)?, notes, policy)?,
                 Some(_) => None,
             };
             let Some(end) = end else {
@@ -209,6 +215,26 @@ fn choose_ends(
         return Ok(Some(ends));
     }
     Ok(None)
+}
+
+/// The size up to which a backup with these ends proves every erasure that a ledger's trail has recorded for it.
+fn explained_size(
+    view: &ReadView,
+    ledger: &LedgerView,
+    erasures: &BTreeMap<StandIn, LogIndex>,
+    ends: &Ends,
+) -> Result<TreeSize, StoreFault> {
+    let name = &ledger.head().name;
+    let holds = |ledger: &LedgerName, index| {
+        ends.get(ledger).is_some_and(|end| end.checkpoint().size.contains(index))
+    };
+    let Some((rotation, control)) = view.rotation(name)?.zip(view.control_for(name)) else {
+        return Ok(ledger.size());
+    };
+    let is_proven = |at| holds(&LedgerName::system(), rotation) && holds(&control.head().name, at);
+    let unproven =
+        erasures.iter().find(|(stand_in, at)| stand_in.ledger == name.as_str() && !is_proven(**at));
+    Ok(unproven.map_or(ledger.size(), |(stand_in, _)| ledger.size().min(TreeSize::new(stand_in.index.get()))))
 }
 
 /// The newest checkpoint up to `limit` that the policy accepts, and before which no value is missing. A backup may lack a value only
@@ -275,7 +301,9 @@ fn entry(ledger: &LedgerView, record: LogRecord) -> Result<v1::LogEntry, StoreFa
         StoredContent::Present(held) => {
             v1::Content { salt: held.salt, attributes: held.attributes, value: held.value }
         }
-        StoredContent::Nothing | StoredContent::Erased { .. } => v1::Content::default(),
+        StoredContent::Nothing | StoredContent::Erased { .. } | StoredContent::ErasedInTrail => {
+            v1::Content::default()
+        }
     };
     entry.contents = stored.operations.into_iter().map(content).collect();
     Ok(entry)

@@ -19,7 +19,7 @@ fn checkpoint(ledger: &Ledger, notes: &NoteCache) -> AnswerCheckpoint {
         consistency: Vec::new(),
     };
     let parts = CheckpointParts::try_from(v1::CheckpointProof::from(parts)).unwrap();
-    AnswerCheckpoint { certified: notes.open(&parts.note).unwrap(), commit: parts.commit }
+    AnswerCheckpoint::new(notes.open(&parts.note).unwrap(), parts.commit)
 }
 
 fn notes(ledger: &Ledger) -> NoteCache {

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use prost::Message as _;
-use quorate_core::answer::{Absent, AnswerError, Content, Contents, Reading};
+use quorate_core::answer::{Absent, AnswerError, Content, Contents, Reading, TrailErasures};
 use quorate_core::entry::{OpKind, Operation};
 use quorate_core::hash::Hash;
 use quorate_core::mark::Mark;
@@ -40,7 +40,7 @@ pub enum KeyState {
     Expired,
     /// The newest write set a value that was erased later: its bytes are destroyed.
     Erased {
-        /// The transaction that erased the value.
+        /// The transaction that erased the value. It is in the trail's control ledger if [`Written::erased_in_trail`] is set.
         at: LogIndex,
     },
 }
@@ -60,6 +60,8 @@ pub struct Written {
     pub value_len: u32,
     /// The digest of the value, its attributes and its salt; zero for a delete.
     pub value_digest: Hash,
+    /// Whether the value was erased after its ledger was rotated, so that the trail's control ledger records the erasure.
+    pub erased_in_trail: bool,
 }
 
 /// A key that a scan found, with its value.
@@ -90,6 +92,8 @@ pub struct HistoryEntry {
     pub value: Option<Value>,
     /// The transaction that erased the value.
     pub erased_at: Option<LogIndex>,
+    /// Whether that transaction is in the trail's control ledger, because the value was erased after its ledger was rotated.
+    pub erased_in_trail: bool,
     /// When the value expires: from then on the key reads as absent.
     pub expires_at: Option<Micros>,
 }
@@ -150,6 +154,7 @@ impl Written {
             expires_at: operation.expires_at,
             value_len: operation.value_len,
             value_digest: operation.value_digest,
+            erased_in_trail: false,
         }
     }
 }
@@ -158,16 +163,22 @@ impl Written {
 ///
 /// # Errors
 /// [`Distrust`] if the item is malformed.
-pub fn unverified_entry(item: v1::Item) -> Result<Entry, Distrust> {
+pub fn unverified_entry(item: v1::Item, erased_in_trail: &TrailErasures) -> Result<Entry, Distrust> {
     let item = ItemParts::try_from(item).map_err(|error| error.within("item"))?;
     let key = item.key.into();
     let Some(index) = item.index else {
         return Ok(Entry { key, value: None, state: KeyState::NeverWritten, written: None });
     };
     let operation = Operation::decode(&item.operation).map_err(AnswerError::from)?;
+    let mut written = Written::new(index, &operation);
     let state = match (operation.kind, &item.contents, &item.erased_by) {
         (OpKind::Delete, _, _) => KeyState::Deleted,
         (_, None, Some(erased)) => KeyState::Erased { at: erased.index },
+        (_, None, None) if item.state == v1::KeyState::Erased => {
+            let at = erased_in_trail.get(&(index, operation.key.clone(), operation.value_digest));
+            written.erased_in_trail = true;
+            KeyState::Erased { at: *at.ok_or(Distrust::Missing { part: "the erasure of a value" })? }
+        }
         // Without contents, as in a list of keys, the replica has to say whether the value has expired.
         (_, None, None) if operation.expires_at.is_some() && item.state != v1::KeyState::Present => {
             KeyState::Expired
@@ -175,13 +186,16 @@ pub fn unverified_entry(item: v1::Item) -> Result<Entry, Distrust> {
         _ => KeyState::Present,
     };
     let value = item.contents.map(|contents| Value::new(index, &operation, contents));
-    Ok(Entry { key, value, state, written: Some(Written::new(index, &operation)) })
+    Ok(Entry { key, value, state, written: Some(written) })
 }
 
 impl From<Reading> for Entry {
     fn from(reading: Reading) -> Self {
         let key = reading.key().to_vec();
-        let written = reading.write().map(|write| Written::new(write.index(), write.operation()));
+        let erased_in_trail = matches!(&reading, Reading::Erased(erased) if erased.is_in_trail());
+        let written = reading
+            .write()
+            .map(|write| Written { erased_in_trail, ..Written::new(write.index(), write.operation()) });
         let (state, value) = match reading {
             Reading::Absent(Absent::NeverWritten { .. }) => (KeyState::NeverWritten, None),
             Reading::Absent(Absent::Deleted(_)) => (KeyState::Deleted, None),
@@ -206,7 +220,7 @@ impl HistoryEntry {
         let operation = write.operation();
         let (value, erased_at) = match entry.content() {
             Content::Value(contents) => (Some(Value::new(write.index(), operation, contents.clone())), None),
-            Content::Erased { at } => (None, Some(at)),
+            Content::Erased { at } | Content::ErasedInTrail { at } => (None, Some(at)),
             Content::Deleted => (None, None),
         };
         Self {
@@ -216,6 +230,7 @@ impl HistoryEntry {
             kind: operation.kind,
             value,
             erased_at,
+            erased_in_trail: matches!(entry.content(), Content::ErasedInTrail { .. }),
             expires_at: operation.expires_at,
         }
     }
@@ -239,7 +254,7 @@ mod tests {
         let said = |state: v1::KeyState| {
             let operation = operation.encode().into();
             let item = v1::Item { index: Some(1), operation, state: state.into(), ..v1::Item::default() };
-            unverified_entry(item).unwrap().state
+            unverified_entry(item, &TrailErasures::new()).unwrap().state
         };
         assert_eq!(said(v1::KeyState::Present), KeyState::Present);
         assert_eq!(said(v1::KeyState::Expired), KeyState::Expired);

@@ -81,7 +81,7 @@ impl<'a> Requirement<'a> {
             Some(trusted) => advance(trusted, &certified, &parts.consistency, self.policy.keys())?,
             None => Advance::Forward,
         };
-        Ok((AnswerCheckpoint { certified, commit: parts.commit }, step))
+        Ok((AnswerCheckpoint::new(certified, parts.commit), step))
     }
 
     /// The same for an answer about the present, which must not be old.

@@ -25,7 +25,7 @@ pub(crate) fn proven(exchange: &Exchange, missing: &[MissingValue]) -> Outcome<T
             erased["erasedBy"].as_u64().filter(|_| value.has_stand_in(ledger, &key))
         };
         if let Some(at) = found[position].as_array().into_iter().flatten().find_map(erasure_of) {
-            proven.insert((value.index, value.digest), LogIndex::new(at));
+            proven.insert(value.id(), LogIndex::new(at));
         }
     }
     Ok(proven)

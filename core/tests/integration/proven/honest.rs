@@ -140,6 +140,7 @@ proptest! {
                         match content {
                             Content::Value(contents) => assert_eq!(Some(contents), record.contents.as_ref()),
                             Content::Erased { at } => assert_eq!(Some(at.get()), record.erased_at),
+ Content::ErasedInTrail { .. } => panic!("the model has no trail"),
                             Content::Deleted => assert_eq!(record.operation.kind, OpKind::Delete),
                         }
                         assert_eq!(entry.transaction().index(), write.index());

@@ -28,8 +28,12 @@ use crate::{
 };
 
 fn freeze(state: FreezeState) -> Write {
+    freeze_because(state, "")
+}
+
+fn freeze_because(state: FreezeState, reason: &str) -> Write {
     let ledger = LedgerName::new("events").unwrap();
-    record(&frozen_key(&ledger), &FreezeRecord::new(&ledger, state, ""))
+    record(&frozen_key(&ledger), &FreezeRecord::new(&ledger, state, reason))
 }
 
 fn grant() -> Vec<Write> {
@@ -166,4 +170,27 @@ fn only_a_signed_feature_stops_a_replica() {
     cluster.rejects_records(vec![known[0].clone(), with_unknown_field(&known[1])], "not canonical");
     let request = cluster.system_request(cluster.signed(ADMIN, future));
     assert!(matches!(cluster.replica.try_apply(&block(START, [request])), Err(ApplyError::Newer(_))));
+}
+
+#[test]
+fn a_rotation_is_final_with_signed_writes() {
+    let rotation = || vec![freeze_because(FreezeState::Frozen, "rotated to events.trail.000002")];
+    let mut cluster = Cluster::with_signed_writes();
+    for state in [FreezeState::Frozen, FreezeState::Thawed] {
+        cluster.administer(ADMIN, vec![freeze(state)]);
+    }
+    cluster.administer(ADMIN, rotation());
+    cluster.administer(ADMIN, rotation());
+    for change in [
+        freeze(FreezeState::Thawed),
+        freeze(FreezeState::Frozen),
+        freeze_because(FreezeState::Frozen, "rotated to events.trail.000003"),
+    ] {
+        cluster.rejects_signed(ADMIN, vec![change], "which is final");
+    }
+
+    // Nodes of 0.3.0 accept this, and a log that they have applied must replay.
+    let mut earlier = Cluster::hardened();
+    earlier.administer(ADMIN, rotation());
+    earlier.administer(ADMIN, vec![freeze(FreezeState::Thawed)]);
 }

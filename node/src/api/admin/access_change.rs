@@ -1,10 +1,11 @@
-//! `ChangeAccess`, `Harden` and `AcceptRestore`: each change is one transaction of `_system` whose author is the administrator.
+//! `ChangeAccess`, `Harden`, `AcceptRestore` and `ExpireLedger`: each change is one transaction of `_system` whose author is the administrator.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message as _;
 use quorate_core::{
+    dropped::{ExpiryRecord, expired_key},
     hardening::{ADMIN_SIGNATURE_KEY, HardeningError, SystemView},
     name::{ClusterId, LedgerName},
     position::Revision,
@@ -24,6 +25,7 @@ use crate::api::{
     auth::caller::Caller,
     errors::{Problem, Reason},
     interface::Api,
+    validation,
     writes::salts::draw,
 };
 
@@ -70,6 +72,23 @@ impl Api {
             .map_err(|error| Reason::AccessInvalid.of("reason", error.to_string()))?;
         let value = accepted.encode_to_vec();
         let record = PlannedRecord { key: RESTORE_KEY.to_vec(), value, expected: ExpectedRevision::Current };
+        self.write_records(caller, |_, _| Ok(vec![record])).await
+    }
+
+    pub(in crate::api) async fn write_expiry(
+        &self,
+        request: v1::ExpireLedgerRequest,
+        caller: &Caller,
+    ) -> Result<v1::ChangeAccessResponse, Problem> {
+        let key = expired_key(&validation::ledger(&request.ledger)?);
+        // Without signed writes, a node of an earlier release may remain, and would stop at this record.
+        if !self.view().cluster().access.has_signed_writes() {
+            let problem =
+                "ledgers can expire only after `quorate hardening enable` has completed the upgrade";
+            return Err(Reason::AccessInvalid.of("ledger", problem).into());
+        }
+        let value = ExpiryRecord { ledger: request.ledger }.encode_to_vec();
+        let record = PlannedRecord { key, value, expected: ExpectedRevision::Any };
         self.write_records(caller, |_, _| Ok(vec![record])).await
     }
 

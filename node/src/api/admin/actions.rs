@@ -110,6 +110,7 @@ actions! {
     ChangeAccessRequest(asked) => Action::new("access", access(asked));
     HardenRequest(asked) => Action::new("harden", hardening(asked));
     AcceptRestoreRequest(asked) => Action::new("accept-restore", json!({ "reason": asked.reason }));
+    ExpireLedgerRequest(asked) => Action::new("expire", json!({ "ledger": asked.ledger }));
     TransferLeadershipRequest(asked) => Action::new("transfer", json!({ "to": asked.node_id })).recorded_afterwards();
     DeposeRequest(asked) => {
         Action::new("depose", json!({ "node": asked.node_id, "undo": asked.undo })).recorded_afterwards()

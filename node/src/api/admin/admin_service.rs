@@ -315,6 +315,14 @@ impl Admin for Api {
         self.administer("AcceptRestore", request, work).await
     }
 
+    async fn expire_ledger(
+        &self,
+        request: Request<v1::ExpireLedgerRequest>,
+    ) -> Answer<v1::ChangeAccessResponse> {
+        let work = |api: Api, asked, caller| async move { api.write_expiry(asked, &caller).await };
+        self.administer("ExpireLedger", request, work).await
+    }
+
     async fn report_backup(
         &self,
         request: Request<v1::ReportBackupRequest>,

@@ -77,6 +77,7 @@ pub(in crate::api) const TABLE: &[(&str, Need)] = &[
     ("Freeze", Need::Operate),
     ("Thaw", Need::Operate),
     ("DropLedger", Need::Administer),
+    ("ExpireLedger", Need::Administer),
     ("ListAccess", Need::Administer),
     ("ChangeAccess", Need::Administer),
     ("Harden", Need::Administer),
@@ -250,6 +251,6 @@ subjects! {
     v1::LoginRequest, v1::ListLedgersRequest, v1::ListEpochsRequest, v1::StatusRequest, v1::ListMembersRequest,
     v1::InviteRequest, v1::PromoteRequest, v1::RemoveRequest, v1::ReplaceRequest, v1::MoveNodesRequest,
     v1::TransferLeadershipRequest, v1::DrainRequest, v1::DeposeRequest, v1::ListAccessRequest, v1::ChangeAccessRequest,
-    v1::HardenRequest, v1::AcceptRestoreRequest,
+    v1::HardenRequest, v1::AcceptRestoreRequest, v1::ExpireLedgerRequest,
     v1::SubmitEvidenceRequest, tonic::Streaming<v1::CommitStreamRequest>
 }

@@ -81,6 +81,7 @@ impl Reader {
         match self.prover.held(write.index(), write.key(), position.map(|at| (at, operation.value_len)))? {
             Held::Nothing => {}
             Held::Value(contents) => item.contents = Some(contents),
+            Held::ErasedInTrail => item.state = KeyState::Erased,
             Held::Erased(by) => {
                 item.state = KeyState::Erased;
                 item.erased_by = Some(self.prover.erasure(by, write.key())?);

@@ -4,7 +4,8 @@
 //! while each page is encoded, sent and decoded.
 //!
 //! Contract: a page is prepared from the view whose last log index is that of the scan, and is used only by a call that has opened
-//! a view of the same size. Every write and every erasure adds a leaf, so the page never shows a value whose erasure that view contains.
+//! a view of the same size. Every write and every erasure adds a leaf to the ledger or to the control ledger of its trail, whose size
+//! must be the same too. So the page never shows a value whose erasure that view contains.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -14,12 +15,16 @@ use std::{
 use quorate_core::{
     answer::{Direction, KeyRange},
     name::LedgerName,
-    position::LogIndex,
+    position::{LogIndex, TreeSize},
 };
 use quorate_proto::v1;
 use tokio::task::JoinHandle;
 
-use crate::{api::validation::ScanQuestion, host, store::state::LedgerView};
+use crate::{
+    api::validation::ScanQuestion,
+    host,
+    store::state::{LedgerView, ReadView},
+};
 
 /// Bounds the memory of prepared pages. Further scans read each page when it is requested.
 pub(in crate::api) const MAX_PAGES: usize = 4;
@@ -40,6 +45,7 @@ pub(super) struct Page {
 pub(super) struct PageId {
     ledger: LedgerName,
     at: LogIndex,
+    control_size: Option<TreeSize>,
     range: KeyRange,
     direction: Direction,
     limit: usize,
@@ -48,10 +54,24 @@ pub(super) struct PageId {
 
 impl PageId {
     /// `None` if the ledger has changed since `at`, or if the page has no proofs: then it depends on the clock.
-    pub(super) fn of(view: &LedgerView, question: &ScanQuestion, at: LogIndex) -> Option<Self> {
+    pub(super) fn of(
+        newest: &ReadView,
+        view: &LedgerView,
+        question: &ScanQuestion,
+        at: LogIndex,
+    ) -> Option<Self> {
         let ScanQuestion { ledger, range, direction, limit, keys_only, options } = question.clone();
         let is_unchanged = view.size().last_index() == Some(at);
-        (is_unchanged && options.prove).then_some(Self { ledger, at, range, direction, limit, keys_only })
+        let control_size = newest.control_for(&ledger).map(|control| control.size());
+        (is_unchanged && options.prove).then_some(Self {
+            ledger,
+            at,
+            control_size,
+            range,
+            direction,
+            limit,
+            keys_only,
+        })
     }
 }
 

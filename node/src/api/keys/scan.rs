@@ -65,7 +65,7 @@ impl Api {
         let last = ledger.size().last_index();
         let at = continued_at.or(options.at).or(last);
         let at = at.ok_or_else(|| misplaced(LogIndex::default(), "a ledger has leaves"))?;
-        let page = match self.0.prepared_pages.take(PageId::of(&ledger, question, at)).await {
+        let page = match self.0.prepared_pages.take(PageId::of(&self.view(), &ledger, question, at)).await {
             Some(page) => page,
             None => blocking(self.page_reader(&ledger, question.clone(), at)?).await?,
         };
@@ -77,7 +77,7 @@ impl Api {
         // Many callers want only the first page.
         if let Some(next) = page.next.as_ref().filter(|_| continued_at.is_some()) {
             let following = ScanQuestion { range: rest(question, next)?, ..question.clone() };
-            if let Some(id) = PageId::of(&ledger, &following, at) {
+            if let Some(id) = PageId::of(&self.view(), &ledger, &following, at) {
                 let read = self.page_reader(&ledger, following, at)?;
                 self.0.prepared_pages.prepare(id, || read().ok());
             }

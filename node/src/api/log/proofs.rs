@@ -62,6 +62,8 @@ pub(crate) enum Held {
     Nothing,
     /// A put whose contents were erased by the transaction at this log index.
     Erased(LogIndex),
+    /// A put whose erasure the control ledger of its trail records. The client reads the proof there.
+    ErasedInTrail,
 }
 
 impl Prover {
@@ -122,7 +124,7 @@ impl Prover {
         let mut transaction = self.showing(index, key)?;
         transaction.meta = meta(&self.ledger, index)?;
         let erased = match self.held(index, key, None)? {
-            Held::Nothing => None,
+            Held::Nothing | Held::ErasedInTrail => None,
             Held::Value(contents) => {
                 transaction.operations.iter_mut().for_each(|shown| shown.contents = Some(contents.clone()));
                 None
@@ -158,6 +160,7 @@ impl Prover {
             StoredContent::Nothing => Held::Nothing,
             StoredContent::Present(content) => Held::Value(contents(content, index)?),
             StoredContent::Erased { by } => Held::Erased(by),
+            StoredContent::ErasedInTrail => Held::ErasedInTrail,
         })
     }
 

@@ -174,7 +174,7 @@ fn whole(
             match held {
                 StoredContent::Present(content) => shown.contents = Some(proofs::contents(content, index)?),
                 StoredContent::Erased { by } => proofs::check_erasure(ledger, by)?,
-                StoredContent::Nothing => {}
+                StoredContent::Nothing | StoredContent::ErasedInTrail => {}
             }
         }
     }
@@ -235,7 +235,7 @@ fn entry(ledger: &LedgerView, record: LogRecord, contents: &ContentsFilter) -> R
     entry.meta = proofs::shown_meta(stored.meta, index)?;
     let held = stored.operations.into_iter().map(|held| match held {
         StoredContent::Present(content) => proofs::contents(content, index).map(Some),
-        StoredContent::Nothing | StoredContent::Erased { .. } => Ok(None),
+        StoredContent::Nothing | StoredContent::Erased { .. } | StoredContent::ErasedInTrail => Ok(None),
     });
     entry.contents = held.collect::<Result<_, _>>()?;
     Ok(entry)

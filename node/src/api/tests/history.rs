@@ -36,7 +36,7 @@ fn text(content: Content<'_>) -> String {
     match content {
         Content::Value(contents) => String::from_utf8(contents.value.clone()).unwrap(),
         Content::Deleted => "deleted".to_owned(),
-        Content::Erased { .. } => "erased".to_owned(),
+        Content::Erased { .. } | Content::ErasedInTrail { .. } => "erased".to_owned(),
     }
 }
 

@@ -64,7 +64,9 @@ fn did(operation: &Operation, content: &StoredContent, write: &Write) -> bool {
             StoredContent::Present(content) => {
                 content.value == put.value && content.attributes == put.attributes
             }
-            StoredContent::Erased { .. } => u32::try_from(put.value.len()) == Ok(operation.value_len),
+            StoredContent::Erased { .. } | StoredContent::ErasedInTrail => {
+                u32::try_from(put.value.len()) == Ok(operation.value_len)
+            }
             StoredContent::Nothing => false,
         }
 }

@@ -44,7 +44,10 @@ pub(crate) fn put_ledger(
     }
     let erasures = Erasures::of(effects, missing)?;
     put_log(batch, effects, commit, &erasures)?;
-    put_erasures(batch, before, effects, &erasures)?;
+    if !effects.erased.is_empty() {
+        let before = before.ok_or_else(|| unfit(effects, "an erasure in a ledger that is being born"))?;
+        erased_parts(before, effects)?.put(batch)?;
+    }
     for (written, key) in erasures.operations.keys() {
         erased::list(batch, effects.id(), *written, key, entry)?;
     }
@@ -178,32 +181,44 @@ fn contents_of(
     Ok(TransactionContents { meta, operations })
 }
 
-/// Rewrites the contents of earlier blocks that this block erases.
-fn put_erasures(
-    batch: &mut Batch<'_>,
-    before: Option<&LedgerView>,
-    effects: &LedgerEffects,
-    erasures: &Erasures<'_>,
-) -> Result<(), StoreFault> {
-    let mut changed: BTreeMap<Vec<u8>, Part> = BTreeMap::new();
-    for erasure in &effects.erased {
-        let by = erasures.by(effects, erasure.index, &erasure.key)?;
-        let view = before.ok_or_else(|| unfit(effects, "an erasure in a ledger that is being born"))?;
-        let (row, slot, part) = view.part_of_write(erasure.index, &erasure.key)?;
-        let part = changed.entry(row).or_insert(part);
-        // What is already erased keeps its first erase; a delete has nothing to destroy.
+/// Rows of contents, by their keys, from which values were removed.
+#[derive(Default)]
+pub(super) struct ErasedParts(BTreeMap<Vec<u8>, Part>);
+
+impl ErasedParts {
+    /// Replaces the value in a slot of a stored part, and returns whether there was one. What is already erased keeps its first
+    /// erasure, and a delete has nothing to destroy.
+    pub(super) fn erase(
+        &mut self,
+        (row, slot, stored): (Vec<u8>, usize, Part),
+        erased: StoredContent,
+    ) -> bool {
         let present = |content: &&mut StoredContent| {
             matches!(content, StoredContent::Present(_) | StoredContent::Erased { by: ERASED_LATER })
         };
-        if let Some(content) = part.slots.get_mut(slot).filter(present) {
-            *content = StoredContent::Erased { by };
+        let content = self.0.entry(row).or_insert(stored).slots.get_mut(slot).filter(present);
+        content.map(|content| *content = erased).is_some()
+    }
+
+    pub(super) fn put(self, batch: &mut Batch<'_>) -> Result<(), StoreFault> {
+        for (row, part) in self.0 {
+            let bytes = contents::encode_part(&part)
+                .map_err(|error| StoreFault::damaged("erased contents", error))?;
+            batch.put(Table::Contents, &row, &bytes)?;
         }
+        Ok(())
     }
-    for (row, part) in changed {
-        let bytes = contents::encode_part(&part).map_err(|error| unfit(effects, error))?;
-        batch.put(Table::Contents, &row, &bytes)?;
+}
+
+/// The contents of earlier blocks without what this block erases.
+pub(super) fn erased_parts(before: &LedgerView, effects: &LedgerEffects) -> Result<ErasedParts, StoreFault> {
+    let erasures = Erasures::of(effects, Missing::Fault)?;
+    let mut parts = ErasedParts::default();
+    for erasure in &effects.erased {
+        let by = erasures.by(effects, erasure.index, &erasure.key)?;
+        parts.erase(before.part_of_write(erasure.index, &erasure.key)?, StoredContent::Erased { by });
     }
-    Ok(())
+    Ok(parts)
 }
 
 /// The erase operations of a block.

@@ -9,7 +9,7 @@
 //!
 //! Row, all integers big-endian: `format u8 = 1 ‖ meta (position 0 only) ‖ slots to the end of the row`.
 //! Meta: `1 ‖ salt 16 ‖ len u32 ‖ bytes`, or `2 ‖ index u64` erased. Slot: `0` wrote nothing (a delete),
-//! `1 ‖ salt 16 ‖ len u32 ‖ attributes ‖ len u32 ‖ value`, or `2 ‖ index u64` erased.
+//! `1 ‖ salt 16 ‖ len u32 ‖ attributes ‖ len u32 ‖ value`, `2 ‖ index u64` erased, or `3` [erased in its trail](super::trails).
 
 use bytes::Bytes;
 use quorate_core::{entry::Operation, position::LogIndex};
@@ -22,6 +22,7 @@ const FORMAT: u8 = 1;
 const NOTHING: u8 = 0;
 const PRESENT: u8 = 1;
 const ERASED: u8 = 2;
+const ERASED_IN_TRAIL: u8 = 3;
 /// Bytes after which a part is closed.
 const PART_BYTES: usize = 16 << 10;
 /// Short values share a part in groups of this many.
@@ -52,6 +53,8 @@ pub enum StoredContent {
     Erased {
         by: LogIndex,
     },
+    /// By the erasure of its stand-in in the control ledger of its trail.
+    ErasedInTrail,
 }
 
 /// Everything stored of a transaction besides its leaf and operations.
@@ -83,7 +86,7 @@ impl StoredContent {
     fn slot_len(&self) -> usize {
         match self {
             Self::Present(content) => 9 + SALT + content.attributes.len() + content.value.len(),
-            Self::Nothing | Self::Erased { .. } => 9,
+            Self::Nothing | Self::Erased { .. } | Self::ErasedInTrail => 9,
         }
     }
 }
@@ -140,6 +143,7 @@ fn put_slot(row: &mut Vec<u8>, slot: &StoredContent) -> Result<(), ContentsError
     match slot {
         StoredContent::Nothing => row.push(NOTHING),
         StoredContent::Erased { by } => put_erased(row, *by),
+        StoredContent::ErasedInTrail => row.push(ERASED_IN_TRAIL),
         StoredContent::Present(content) => {
             row.push(PRESENT);
             put_salt(row, &content.salt)?;
@@ -256,6 +260,7 @@ impl<'r> Reader<'r> {
                 value: keep(self.bytes()?),
             })),
             [ERASED] => Ok(StoredContent::Erased { by: self.index()? }),
+            [ERASED_IN_TRAIL] => Ok(StoredContent::ErasedInTrail),
             _ => Err(ContentsError::Malformed),
         }
     }
@@ -335,7 +340,11 @@ impl LedgerView {
     }
 
     /// The part with what an operation wrote: its row's key, the operation's slot, and the part.
-    fn part_at(&self, index: LogIndex, position: u16) -> Result<(Vec<u8>, usize, Part), StoreFault> {
+    pub(super) fn part_at(
+        &self,
+        index: LogIndex,
+        position: u16,
+    ) -> Result<(Vec<u8>, usize, Part), StoreFault> {
         self.with_row(index, position, |key, row, slot| {
             let part = decode(position_of(key), row.to_vec())?;
             (slot < part.slots.len()).then(|| (key.to_vec(), slot, part)).ok_or(ContentsError::Malformed)

@@ -58,7 +58,9 @@ impl ReadView {
         };
         let mut batch = self.database.batch(0);
         for (operation, content) in record.operations.iter().zip(&contents.operations) {
-            if let (StoredContent::Erased { .. }, Some(write)) = (content, operation_parts(operation)) {
+            if let (StoredContent::Erased { .. } | StoredContent::ErasedInTrail, Some(write)) =
+                (content, operation_parts(operation))
+            {
                 erased::list(&mut batch, ledger.id(), index, write.key, entry)?;
             }
         }

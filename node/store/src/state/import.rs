@@ -40,6 +40,7 @@ use super::{
     rows,
     store::StateStore,
     tiles::TileCache,
+    trails,
     usage::Tally,
     view::ReadView,
 };
@@ -348,6 +349,11 @@ impl Importer {
         self.end()?;
         let mut batch = self.view.database.batch(0);
         self.usage.put(&self.view.database, &mut batch)?;
+        let stand_ins = Vec::from_iter(self.view.erased_in_trails()?.into_keys());
+        // Only values that are missing already: an erasure in the imported history need not have been signed.
+        trails::destroy(&self.view, &stand_ins, &[], IMPORTED_AT.index, &mut batch, |put| {
+            self.missing.remove(put)
+        })?;
         self.view.database.write(batch)?;
         let system = LedgerName::system();
         let wrong = |problem: String| ImportError::History { ledger: system.clone(), problem };
@@ -400,6 +406,8 @@ fn document<M: Message + Default>(system: &LedgerView, key: &[u8]) -> Result<M, 
     let newest = system.newest(key)?.ok_or_else(|| wrong("it was never written".to_owned()))?;
     match system.written(newest.index(), key)? {
         StoredContent::Present(content) => M::decode(content.value).map_err(|error| wrong(error.to_string())),
-        StoredContent::Nothing | StoredContent::Erased { .. } => Err(wrong("it is not there".to_owned())),
+        StoredContent::Nothing | StoredContent::Erased { .. } | StoredContent::ErasedInTrail => {
+            Err(wrong("it is not there".to_owned()))
+        }
     }
 }

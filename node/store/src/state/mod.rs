@@ -62,6 +62,7 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 mod tiles;
+mod trails;
 mod usage;
 mod values;
 mod view;

@@ -50,17 +50,27 @@ use crate::{faults::StoreFault, removal};
 /// Called with the number of bytes read since the last call; an error ends the pass.
 pub type Step<'s> = dyn FnMut(u64) -> Result<(), StoreFault> + 's;
 
-/// Checks one part of a ledger, and calls its second argument now and then; an error of that ends the pass.
-type Pass = fn(&LedgerView, &mut dyn FnMut() -> Result<(), StoreFault>) -> Result<(), StoreFault>;
+/// Checks one part of every ledger, and calls its second argument now and then; an error of that ends the pass.
+type Pass = fn(&ReadView, &mut dyn FnMut() -> Result<(), StoreFault>) -> Result<(), StoreFault>;
 
-const PASSES: [Pass; 3] = [tree, log, contents];
+const PASSES: [Pass; 3] = [
+    |view, step| stored_ledgers(view).try_for_each(|ledger| tree(ledger, step)),
+    |view, step| stored_ledgers(view).try_for_each(|ledger| log(ledger, step)),
+    |view, step| {
+        let stand_ins = view.erased_in_trails()?;
+        stored_ledgers(view).try_for_each(|ledger| {
+            let is_rotated = view.rotation(&ledger.head().name)?.is_some();
+            contents(ledger, is_rotated.then_some(&stand_ins), step)
+        })
+    },
+];
 
 /// Checks everything in a view's database, as quickly as possible: each pass has a thread, which inherits the caller's priority.
 pub(crate) fn scrub(view: &ReadView) -> Result<(), StoreFault> {
     let first_fault = OnceLock::new();
     let run = |pass: Pass| {
         let mut step = || first_fault.get().cloned().map_or(Ok(()), Err);
-        if let Err(fault) = over_ledgers(view, pass, &mut step) {
+        if let Err(fault) = pass(view, &mut step) {
             first_fault.get_or_init(|| fault);
         }
     };
@@ -145,20 +155,13 @@ fn scrubbed_at(directory: &Directory) -> Option<Micros> {
 
 fn scrub_by_steps(view: &ReadView, step: &mut Step<'_>) -> Result<(), StoreFault> {
     for pass in PASSES {
-        over_ledgers(view, pass, &mut || step(view.database.take_read_bytes()))?;
+        pass(view, &mut || step(view.database.take_read_bytes()))?;
     }
     check_no_other_rows(view)
 }
 
-fn over_ledgers(
-    view: &ReadView,
-    pass: Pass,
-    step: &mut dyn FnMut() -> Result<(), StoreFault>,
-) -> Result<(), StoreFault> {
-    view.ledgers()
-        .iter()
-        .filter(|ledger| ledger.dropped().is_none())
-        .try_for_each(|ledger| pass(ledger, step))
+fn stored_ledgers(view: &ReadView) -> impl Iterator<Item = &Arc<LedgerView>> {
+    view.ledgers().iter().filter(|ledger| ledger.dropped().is_none())
 }
 
 fn check_no_other_rows(view: &ReadView) -> Result<(), StoreFault> {

@@ -1,11 +1,14 @@
 //! The pass of a [scrub](super::scrub) that compares a ledger's contents with its log.
 //!
-//! Values and meta must match their digests. An erased value must have its erase operation, and what an erase operation names must
-//! be erased. That the log itself is well-formed is left to another pass.
+//! Values and meta must match their digests. An erased value must have its erase operation, here or in the control ledger of its trail, and
+//! what an erase operation names must be erased. That the log itself is well-formed is left to another pass.
+
+use std::collections::BTreeMap;
 
 use quorate_core::{
     entry::{Leaf, OpKind, Operation, Salt, TransactionLeaf, meta_digest},
     position::LogIndex,
+    trail::StandIn,
 };
 
 use quorate_ledger::{effects::Content, lanes::Lanes, log_hashes::value_digests};
@@ -54,9 +57,10 @@ impl Unhashed {
     }
 }
 
-/// Calls `step` after each leaf.
+/// Calls `step` after each leaf. `stand_ins` are the erased ones, if the ledger was rotated.
 pub(super) fn contents(
     view: &LedgerView,
+    stand_ins: Option<&BTreeMap<StandIn, LogIndex>>,
     step: &mut dyn FnMut() -> Result<(), StoreFault>,
 ) -> Result<(), StoreFault> {
     let (mut stored, mut unhashed) = (view.all_contents()?, Unhashed::default());
@@ -65,7 +69,7 @@ pub(super) fn contents(
         let leaf = Leaf::decode(&record.leaf).map_err(|error| view.damaged_leaf(record.index, error))?;
         if let Leaf::Transaction(leaf) = leaf {
             let contents = stored.take(record.index, record.operations.len())?;
-            transaction(view, &record, &leaf, contents, &mut unhashed)?;
+            transaction(view, stand_ins, &record, &leaf, contents, &mut unhashed)?;
         }
         step()?;
     }
@@ -78,6 +82,7 @@ pub(super) fn contents(
 
 fn transaction(
     view: &LedgerView,
+    stand_ins: Option<&BTreeMap<StandIn, LogIndex>>,
     record: &LogRecord,
     leaf: &TransactionLeaf,
     contents: TransactionContents,
@@ -91,7 +96,7 @@ fn transaction(
     if meta_digest(&salt, meta) != leaf.meta_digest {
         return Err(view.damaged_leaf(index, "the meta does not have the leaf's meta_digest"));
     }
-    for (bytes, content) in record.operations.iter().zip(contents.operations) {
+    for (position, (bytes, content)) in (0..).zip(record.operations.iter().zip(contents.operations)) {
         let operation = Operation::decode(bytes).map_err(|error| view.damaged_leaf(index, error))?;
         let fits = match (operation.kind, content) {
             (OpKind::Put, StoredContent::Present(content)) => {
@@ -99,6 +104,16 @@ fn transaction(
                 continue;
             }
             (OpKind::Put, StoredContent::Erased { by }) => erases(view, by, index, &operation.key)?,
+            (OpKind::Put, StoredContent::ErasedInTrail) => stand_ins.is_some_and(|erased| {
+                let ledger = view.head().name.as_str();
+                erased.contains_key(&StandIn::new(
+                    ledger,
+                    index,
+                    position,
+                    &operation.key,
+                    &operation.value_digest,
+                ))
+            }),
             (OpKind::Delete, StoredContent::Nothing) => true,
             (OpKind::Erase, StoredContent::Nothing) => is_erased(view, &operation)?,
             _ => false,

@@ -32,6 +32,7 @@ use super::{
     options::{StateOptions, Table},
     rows,
     tiles::Edge,
+    trails,
     usage::Tally,
     view::ReadView,
 };
@@ -159,6 +160,7 @@ impl StateStore {
                 usage.count(ledger);
                 after.put(put_ledger(before, ledger, &writer.state_trees, id.index, &mut batch)?)?;
             }
+            trails::apply(before, &effects, id.index, &mut batch)?;
             dropped::apply(before, &mut after, &mut writer.state_trees, &mut batch)?;
             usage.put(&before.database, &mut batch)?;
             self.commit(&after, batch)?;

@@ -92,7 +92,9 @@ fn blocks(ledger: &LedgerView) -> Vec<StoredBlock> {
                 let StoredMeta::Present { meta, salt } = contents.meta else { panic!("the meta is there") };
                 let content = |content| match content {
                     StoredContent::Present(content) => Some(content),
-                    StoredContent::Nothing | StoredContent::Erased { .. } => None,
+                    StoredContent::Nothing | StoredContent::Erased { .. } | StoredContent::ErasedInTrail => {
+                        None
+                    }
                 };
                 let operations: Vec<Bytes> = record.operations.iter().cloned().map(Into::into).collect();
                 transactions.push(StoredTransaction {

@@ -16,4 +16,5 @@ mod read_ahead;
 mod small_files;
 mod snapshot;
 mod tables;
+mod trails;
 mod vectors;

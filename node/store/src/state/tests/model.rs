@@ -129,7 +129,9 @@ fn check_contents(view: &LedgerView, index: LogIndex, expected: &Entry) {
         assert_eq!(view.content(index, u16::try_from(position).unwrap()).unwrap(), *found);
         match found {
             StoredContent::Present(content) => assert_eq!(Some(content), expected.as_ref()),
-            StoredContent::Erased { .. } | StoredContent::Nothing => assert_eq!(*expected, None),
+            StoredContent::Erased { .. } | StoredContent::ErasedInTrail | StoredContent::Nothing => {
+                assert_eq!(*expected, None)
+            }
         }
     }
 }

@@ -149,7 +149,7 @@ fn check_content(op: &Value, encoded: &[u8], content: &StoredContent) {
             let digest = value_digest(salt, &content.attributes, &content.value);
             assert_eq!(&encoded[29..61], digest.as_bytes());
         }
-        StoredContent::Erased { .. } => assert_eq!(op["kind"], "put"),
+        StoredContent::Erased { .. } | StoredContent::ErasedInTrail => assert_eq!(op["kind"], "put"),
         StoredContent::Nothing => assert_ne!(op["kind"], "put"),
     }
 }
