@@ -48,7 +48,7 @@ impl<'a> ChangingLedger<'a> {
             };
             let Some(manifest) = Manifest::load(self.storage)? else { return Err(error) };
             let ledger = manifest.ledger(&self.opened.name);
-            let ledger = ledger.ok_or_else(|| changed(self.storage, "a ledger was dropped"))?;
+            let ledger = ledger.ok_or_else(|| changed(self.storage, "a ledger has expired"))?;
             // A segment moves into its place once without a change to the manifest, so one failure proves nothing.
             let is_unchanged = ledger.segments == self.newest.segments;
             if is_unchanged && was_unchanged {

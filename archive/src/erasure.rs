@@ -10,9 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::{
     entry::{OpKind, Operation},
-    hash::sha256,
+    hash::{Hash, sha256},
     name::LedgerName,
     position::LogIndex,
+    trail::StandIn,
 };
 use quorate_proto::v1::{Content, LogEntry};
 
@@ -24,62 +25,101 @@ use crate::{
     storage::{self, NEXT, Storage},
 };
 
+/// An erasure that a trail's control ledger records: the stand-in of a put, and the log index at which it was erased there.
+pub type TrailErasure = (StandIn, LogIndex);
+
 /// Values that segments still hold although they were erased.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Erased {
     /// The log index of the write, and its key.
     stored: BTreeMap<LogIndex, BTreeSet<Vec<u8>>>,
-    /// Writes that were already without their value when this run stored them, so that their erasure changes nothing.
-    never_stored: BTreeSet<(LogIndex, Vec<u8>)>,
+    /// Writes that were already without their value when this run stored them, so that their erasure changes nothing. Each has its
+    /// position and its value digest.
+    never_stored: BTreeMap<(LogIndex, Vec<u8>), (usize, Hash)>,
+    /// The puts that the ledger's trail has erased.
+    in_trail: BTreeMap<LogIndex, Vec<StandIn>>,
+    /// The transactions of which a segment may still hold such a value.
+    stored_despite_trail: BTreeSet<LogIndex>,
 }
 
-/// The puts of an entry that have no value, with their keys.
-pub(crate) fn puts_without_value(entry: &LogEntry) -> impl Iterator<Item = (PutPosition, Vec<u8>)> {
+/// The puts of an entry that have no value.
+pub(crate) fn puts_without_value(entry: &LogEntry) -> impl Iterator<Item = (PutPosition, Operation)> {
     let writes = entry.operations.iter().zip(&entry.contents).enumerate();
     writes.filter(|(_, (_, content))| content.salt.is_empty()).filter_map(|(position, (operation, _))| {
         let put = Operation::decode(operation).ok().filter(|operation| operation.kind == OpKind::Put)?;
-        Some(((LogIndex::new(entry.index), position), put.key))
+        Some(((LogIndex::new(entry.index), position), put))
     })
 }
 
 impl Erased {
     /// Adds what the operations of an entry erase.
     pub(crate) fn add(&mut self, entry: &LogEntry) {
-        self.never_stored.extend(puts_without_value(entry).map(|((index, _), key)| (index, key)));
+        let missing = puts_without_value(entry);
+        self.never_stored
+            .extend(missing.map(|((index, at), put)| ((index, put.key), (at, put.value_digest))));
         let operations = entry.operations.iter().filter_map(|operation| Operation::decode(operation).ok());
         for erase in operations.filter(|operation| operation.kind == OpKind::Erase) {
             let Some(write) = erase.prev_index.map(|index| (index, erase.key)) else { continue };
-            if !self.never_stored.remove(&write) {
+            if self.never_stored.remove(&write).is_none() {
                 self.stored.entry(write.0).or_default().insert(write.1);
             }
         }
     }
 
-    pub(crate) fn contains(&self, index: LogIndex, key: &[u8]) -> bool {
-        self.stored.get(&index).is_some_and(|keys| keys.contains(key))
+    /// Adds a put that the trail has erased. `is_stored` says whether a segment may hold its value.
+    pub(crate) fn add_in_trail(&mut self, stand_in: &StandIn, is_stored: bool) {
+        self.in_trail.entry(stand_in.index).or_default().push(stand_in.clone());
+        if is_stored {
+            self.stored_despite_trail.insert(stand_in.index);
+        }
     }
 
-    /// The first write that was added without its value, and that no added entry erases.
+    fn is_in_trail(&self, (index, position): PutPosition, key: &[u8], digest: &Hash) -> bool {
+        let mut stand_ins = self.in_trail.get(&index).into_iter().flatten();
+        stand_ins.any(|it| usize::try_from(it.position) == Ok(position) && it.matches(key, digest))
+    }
+
+    /// Whether the put at this place is erased.
+    pub(crate) fn contains(&self, place: PutPosition, put: &Operation) -> bool {
+        self.stored.get(&place.0).is_some_and(|keys| keys.contains(&put.key))
+            || self.is_in_trail(place, &put.key, &put.value_digest)
+    }
+
+    /// Whether any value of the transaction at this log index may be erased.
+    pub(crate) fn concerns(&self, index: LogIndex) -> bool {
+        self.stored.contains_key(&index) || self.in_trail.contains_key(&index)
+    }
+
+    /// The first write that was added without its value, and that neither an added entry nor the trail erases.
     pub(crate) fn first_unexplained(&self) -> Option<LogIndex> {
-        self.never_stored.first().map(|(index, _)| *index)
+        let mut missing = self.never_stored.iter();
+        let unexplained =
+            missing.find(|((index, key), (at, digest))| !self.is_in_trail((*index, *at), key, digest));
+        unexplained.map(|((index, _), _)| *index)
     }
 
     /// Forgets the values of a segment that was stored without them.
     pub(crate) fn forget(&mut self, segment: &Segment) {
         self.stored.retain(|index, _| !segment.leaves().contains(index));
+        self.stored_despite_trail.retain(|index| !segment.leaves().contains(index));
     }
 
     /// Whether a segment holds any of the values.
     pub(crate) fn is_in(&self, segment: &Segment) -> bool {
         self.stored.range(segment.leaves()).next().is_some()
+            || self.stored_despite_trail.range(segment.leaves()).next().is_some()
     }
 
     /// Takes the erased values out of an entry, and says how many it had.
     pub(crate) fn remove_from(&self, entry: &mut LogEntry) -> u64 {
-        let Some(keys) = self.stored.get(&LogIndex::new(entry.index)) else { return 0 };
+        let index = LogIndex::new(entry.index);
+        if !self.concerns(index) {
+            return 0;
+        }
         let mut removed = 0_u64;
-        for (operation, content) in entry.operations.iter().zip(&mut entry.contents) {
-            let is_erased = Operation::decode(operation).is_ok_and(|write| keys.contains(&write.key));
+        for (position, (operation, content)) in entry.operations.iter().zip(&mut entry.contents).enumerate() {
+            let is_erased =
+                Operation::decode(operation).is_ok_and(|put| self.contains((index, position), &put));
             if is_erased && !content.salt.is_empty() {
                 *content = Content::default();
                 removed = removed.saturating_add(1);

@@ -21,6 +21,9 @@ pub enum ArchiveError {
     /// Something is wrong with a ledger as a whole.
     #[error("{}: ledger {ledger}: {problem}", path.display())]
     Ledger { path: PathBuf, ledger: LedgerName, problem: String },
+    /// The backup is undamaged, but cannot bring back all ledgers, or keeps erased values.
+    #[error("{} is incomplete: {}", path.display(), gaps.iter().map(Gap::to_string).collect::<Vec<_>>().join("; "))]
+    Incomplete { path: PathBuf, gaps: Vec<Gap> },
     #[error("{}: the checkpoint of ledger {ledger}: {source}", path.display())]
     Policy { path: PathBuf, ledger: LedgerName, source: PolicyError },
     #[error(
@@ -99,5 +102,30 @@ impl ArchiveError {
                 | Self::Encrypted { .. }
                 | Self::OtherRecipients { .. }
         )
+    }
+}
+
+/// A way in which a backup that is undamaged falls short.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Gap {
+    /// It has only `held` of the `size` leaves of a dropped ledger.
+    Lacks { ledger: LedgerName, held: TreeSize, size: TreeSize },
+    /// It still has this many values that the ledger's trail has erased.
+    KeepsErased { ledger: LedgerName, values: u64 },
+}
+
+impl std::fmt::Display for Gap {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Lacks { ledger, held: TreeSize::ZERO, .. } => {
+                write!(f, "it lacks the dropped ledger {ledger}")
+            }
+            Self::Lacks { ledger, held, size } => {
+                write!(f, "it has only {held} of the {size} leaves of the dropped ledger {ledger}")
+            }
+            Self::KeepsErased { ledger, values } => {
+                write!(f, "it keeps erased values of ledger {ledger}: {values}")
+            }
+        }
     }
 }

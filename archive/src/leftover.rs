@@ -10,6 +10,7 @@ use bytes::Bytes;
 use quorate_core::{
     hash::{leaf_hash, sha256},
     name::LedgerName,
+    position::LogIndex,
     tree::Frontier,
 };
 use quorate_proto::v1::LogEntry;
@@ -34,6 +35,7 @@ pub(crate) struct Continued {
     /// What is erased by leaves that the manifest does not know.
     pub(crate) erased: Erased,
     pub(crate) without_value: BTreeSet<PutPosition>,
+    pub(crate) erasures_applied: LogIndex,
 }
 
 impl Continued {
@@ -46,6 +48,7 @@ impl Continued {
             left: 0,
             erased: Erased::default(),
             without_value: ledger.without_value.clone(),
+            erasures_applied: ledger.erasures_applied,
         })
     }
 }
@@ -58,7 +61,7 @@ pub(crate) fn take_over(
     is_encrypted: bool,
 ) -> Result<BTreeMap<LedgerName, Continued>, ArchiveError> {
     storage.remove(&format!("{MANIFEST}{NEW}"))?;
-    for ledger in manifest.iter().flat_map(|manifest| &manifest.ledgers) {
+    for ledger in manifest.into_iter().flat_map(Manifest::all_ledgers) {
         erasure::finish(storage, ledger)?;
     }
     let mut ledgers = BTreeMap::new();
@@ -93,21 +96,26 @@ pub(crate) fn take_over(
 
 /// Removes the segments that a manifest does not name, after all that it names were put in their places.
 pub(crate) fn sweep(storage: &dyn Storage, manifest: &Manifest) -> Result<(), ArchiveError> {
-    for item in storage.list(storage::LEDGERS)? {
-        let Ok(name) = LedgerName::new(&item.name) else { continue };
-        let folder = storage::folder_of(&name);
-        let Some(ledger) = manifest.ledger(&name) else {
-            storage.remove_folder(&folder)?;
-            continue;
+    let mut names =
+        storage.list(storage::LEDGERS)?.into_iter().filter_map(|item| LedgerName::new(&item.name).ok());
+    names.try_for_each(|name| sweep_ledger(storage, manifest, &name))
+}
+
+/// The same for one ledger. If the manifest does not name it, all its files are removed.
+pub(crate) fn sweep_ledger(
+    storage: &dyn Storage,
+    manifest: &Manifest,
+    name: &LedgerName,
+) -> Result<(), ArchiveError> {
+    let folder = storage::folder_of(name);
+    let Some(ledger) = manifest.ledger(name) else { return storage.remove_folder(&folder) };
+    for file in storage.list(&folder)? {
+        let is_stray = match storage::first_of(&file.name) {
+            Some(first) => ledger.segments.binary_search_by_key(&first, |segment| segment.first).is_err(),
+            None => file.name.strip_suffix(NEXT).and_then(storage::first_of).is_some(),
         };
-        for file in storage.list(&folder)? {
-            let is_stray = match storage::first_of(&file.name) {
-                Some(first) => ledger.segments.binary_search_by_key(&first, |segment| segment.first).is_err(),
-                None => file.name.strip_suffix(NEXT).and_then(storage::first_of).is_some(),
-            };
-            if is_stray {
-                storage.remove(&format!("{folder}/{}", file.name))?;
-            }
+        if is_stray {
+            storage.remove(&format!("{folder}/{}", file.name))?;
         }
     }
     Ok(())

@@ -23,7 +23,8 @@
 //!
 //! A continuous backup adds small segments, and [merges](crate::merge) them. Readers [follow](crate::changing) such changes.
 //!
-//! A dropped ledger is not part of it: the record in `_system` is all that a restore needs.
+//! It keeps a dropped ledger until an administrator lets that expire. A restore does not need the copy, but the ledger's own archive can be
+//! rebuilt from it.
 //!
 //! Segments can be [encrypted](crate::encryption). A writer then needs only the [`Recipients`], and a reader the [`Identities`].
 
@@ -40,8 +41,10 @@ mod leftover;
 mod manifest;
 mod merge;
 mod new_directory;
+mod obligations;
 mod reader;
 mod segment;
+mod segment_entries;
 mod spilling_tree;
 mod storage;
 mod verify;
@@ -49,7 +52,8 @@ mod writer;
 
 pub use block::{Block, Transaction};
 pub use encryption::{Identities, KeyError, Recipients};
-pub use error::ArchiveError;
+pub use erasure::TrailErasure;
+pub use error::{ArchiveError, Gap};
 pub use export::{
     EXPORT_FORMAT, Entries, Export, FrozenLedger, LatestWrite, Lookup, LookupResult, ReceiptLeaf, Removal,
     STATEMENT, STATEMENT_FORMAT, Upload, import, import_with, open_index, read_entries,
@@ -59,6 +63,7 @@ pub use manifest::{ArchivedLedger, ENCRYPTED_FORMAT, FORMAT, MANIFEST, Manifest,
 pub use merge::Merge;
 pub use new_directory::{NewDirectory, first_in, work_for};
 pub use reader::Archive;
+pub use segment_entries::SegmentEntries;
 pub use storage::{Item, Seekable, Storage, UNFINISHED};
 pub use verify::{ValuePosition, Verified, VerifiedLedger};
-pub use writer::{LedgerWriter, Published, Writer};
+pub use writer::{Published, Writer, ledger::LedgerWriter};

@@ -4,7 +4,7 @@
 //! their contents must agree with each other. Whether a policy accepts the checkpoints is checked by
 //! [`Archive::verify`](crate::Archive::verify).
 
-use std::{collections::BTreeSet, ops::Range};
+use std::{collections::BTreeSet, num::NonZeroU64, ops::Range};
 
 use quorate_core::{
     checkpoint::Checkpoint,
@@ -25,10 +25,13 @@ use crate::{
 pub const MANIFEST: &str = "manifest.json";
 
 /// The format of the manifest and of everything it names.
-pub const FORMAT: &str = "quorate-archive/1";
+pub const FORMAT: &str = "quorate-archive/2";
 
-/// The same format with encrypted segments. It has its own name so that earlier releases refuse it.
-pub const ENCRYPTED_FORMAT: &str = "quorate-archive/1+age";
+/// The same format with encrypted segments.
+pub const ENCRYPTED_FORMAT: &str = "quorate-archive/2+age";
+
+/// The format that has no dropped ledgers, plain and encrypted. Its writers would delete them, so it is only read.
+const FORMAT_1: [&str; 2] = ["quorate-archive/1", "quorate-archive/1+age"];
 
 /// A put: the log index of its transaction, and its position there.
 pub(crate) type PutPosition = (LogIndex, usize);
@@ -42,8 +45,12 @@ pub struct Manifest {
     pub policy: Policy,
     /// The public keys to which the segments are encrypted, sorted. Empty if they are not encrypted.
     pub recipients: Vec<String>,
-    /// The ledgers: `_system` first, the others by name.
+    /// The ledgers that the nodes hold: `_system` first, the others by name.
     pub ledgers: Vec<ArchivedLedger>,
+    /// The copies of dropped ledgers, by name.
+    pub dropped: Vec<ArchivedLedger>,
+    /// The stored manifest is replaced only if it is unchanged, so it must be encoded as it was read.
+    pub(crate) is_format_1: bool,
 }
 
 /// A ledger in an archive.
@@ -59,6 +66,8 @@ pub struct ArchivedLedger {
     /// In an encrypted archive, the puts that have no value. A writer that replaces a segment which it cannot read must know
     /// them, or a replica could withhold other values and so remove them from the archive.
     pub(crate) without_value: BTreeSet<PutPosition>,
+    /// The segments have no value that its trail's control ledger erases before this log index.
+    pub erasures_applied: LogIndex,
 }
 
 /// A file with consecutive leaves.
@@ -106,6 +115,8 @@ struct ManifestFile {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     recipients: Vec<String>,
     ledgers: Vec<LedgerFile>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    dropped: Vec<LedgerFile>,
     sha256: String,
 }
 
@@ -119,6 +130,8 @@ struct LedgerFile {
     /// `INDEX:POSITION` for each put, separated by spaces.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     without_value: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    erasures_applied: Option<NonZeroU64>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -141,7 +154,7 @@ impl Manifest {
 
     fn parse(bytes: &[u8]) -> Result<Self, ManifestError> {
         let file: ManifestFile = serde_json::from_slice(bytes)?;
-        if file.format != format_of(&file.recipients) {
+        if file.format != format_of(&file.recipients, file.is_format_1()) {
             return Err(ManifestError::Format(file.format));
         }
         if file.encode()? != bytes {
@@ -155,30 +168,47 @@ impl Manifest {
 
     pub(crate) fn encode(&self) -> serde_json::Result<Vec<u8>> {
         let mut file = ManifestFile {
-            format: format_of(&self.recipients).to_owned(),
+            format: format_of(&self.recipients, self.is_format_1).to_owned(),
             cluster: self.cluster.as_str().to_owned(),
             policy: self.policy.to_string(),
             recipients: self.recipients.clone(),
             ledgers: self.ledgers.iter().map(LedgerFile::of).collect(),
+            dropped: self.dropped.iter().map(LedgerFile::of).collect(),
             sha256: String::new(),
         };
         file.sha256 = file.digest()?.to_string();
         file.encode()
     }
 
+    /// A ledger, whether or not it was dropped.
     #[must_use]
     pub fn ledger(&self, name: &LedgerName) -> Option<&ArchivedLedger> {
-        let wanted = (!name.is_registry(), name);
-        let found = self.ledgers.binary_search_by_key(&wanted, |one| (!one.name.is_registry(), &one.name));
-        self.ledgers.get(found.ok()?)
+        [&self.ledgers, &self.dropped].into_iter().find_map(|ledgers| {
+            ledgers.get(ledgers.binary_search_by_key(&order_of(name), |one| order_of(&one.name)).ok()?)
+        })
+    }
+
+    /// The ledgers that the nodes hold, and then the dropped ones.
+    pub fn all_ledgers(&self) -> impl Iterator<Item = &ArchivedLedger> {
+        self.ledgers.iter().chain(&self.dropped)
     }
 }
 
-fn format_of(recipients: &[String]) -> &'static str {
-    if recipients.is_empty() { FORMAT } else { ENCRYPTED_FORMAT }
+/// Sorts `_system` first, and the others by name.
+pub(crate) fn order_of(name: &LedgerName) -> (bool, &LedgerName) {
+    (!name.is_registry(), name)
+}
+
+fn format_of(recipients: &[String], is_format_1: bool) -> &'static str {
+    let [plain, encrypted] = if is_format_1 { FORMAT_1 } else { [FORMAT, ENCRYPTED_FORMAT] };
+    if recipients.is_empty() { plain } else { encrypted }
 }
 
 impl ManifestFile {
+    fn is_format_1(&self) -> bool {
+        FORMAT_1.contains(&self.format.as_str())
+    }
+
     fn encode(&self) -> serde_json::Result<Vec<u8>> {
         let mut bytes = serde_json::to_vec_pretty(self)?;
         bytes.push(b'\n');
@@ -193,26 +223,35 @@ impl ManifestFile {
     fn into_manifest(self) -> Result<Manifest, ManifestError> {
         let cluster = ClusterOrigin::parse(&self.cluster).map_err(ManifestError::Cluster)?;
         let policy = Policy::parse(&self.policy).map_err(ManifestError::Policy)?;
-        let mut ledgers: Vec<ArchivedLedger> = Vec::new();
-        for file in self.ledgers {
-            let name = file.name.clone();
-            let ledger =
-                file.into_ledger(&cluster).map_err(|problem| ManifestError::Ledger(name.clone(), problem))?;
-            let in_order = match ledgers.last() {
-                None => ledger.name.is_registry(),
-                Some(last) if last.name.is_registry() => !ledger.name.is_registry(),
-                Some(last) => last.name < ledger.name,
-            };
-            if !in_order {
-                return Err(ManifestError::Order(name));
+        let is_format_1 = self.is_format_1();
+        let (ledgers, dropped) = (in_order(self.ledgers, &cluster)?, in_order(self.dropped, &cluster)?);
+        match ledgers.first() {
+            None => return Err(ManifestError::NoLedgers),
+            Some(first) if !first.name.is_registry() => {
+                return Err(ManifestError::Order(first.name.to_string()));
             }
-            ledgers.push(ledger);
+            Some(_) => {}
         }
-        if ledgers.is_empty() {
-            return Err(ManifestError::NoLedgers);
+        let live: BTreeSet<_> = ledgers.iter().map(|ledger| &ledger.name).collect();
+        if let Some(twice) = dropped.iter().find(|ledger| live.contains(&ledger.name)) {
+            return Err(ManifestError::Order(twice.name.to_string()));
         }
-        Ok(Manifest { cluster, policy, recipients: self.recipients, ledgers })
+        Ok(Manifest { cluster, policy, recipients: self.recipients, ledgers, dropped, is_format_1 })
     }
+}
+
+fn in_order(files: Vec<LedgerFile>, cluster: &ClusterOrigin) -> Result<Vec<ArchivedLedger>, ManifestError> {
+    let mut ledgers: Vec<ArchivedLedger> = Vec::new();
+    for file in files {
+        let name = file.name.clone();
+        let ledger =
+            file.into_ledger(cluster).map_err(|problem| ManifestError::Ledger(name.clone(), problem))?;
+        if ledgers.last().is_some_and(|last| order_of(&last.name) >= order_of(&ledger.name)) {
+            return Err(ManifestError::Order(name));
+        }
+        ledgers.push(ledger);
+    }
+    Ok(ledgers)
 }
 
 impl LedgerFile {
@@ -231,6 +270,7 @@ impl LedgerFile {
             edge: ledger.edge.peaks().iter().map(Hash::to_string).collect(),
             segments: segments.collect(),
             without_value: without_value.collect::<Vec<_>>().join(" "),
+            erasures_applied: NonZeroU64::new(ledger.erasures_applied.get()),
         }
     }
 
@@ -277,6 +317,7 @@ impl LedgerFile {
             edge,
             segments,
             without_value: without_value.ok_or(LedgerError::WithoutValue)?,
+            erasures_applied: LogIndex::new(self.erasures_applied.map_or(0, NonZeroU64::get)),
         })
     }
 }
@@ -287,7 +328,7 @@ enum ManifestError {
     #[error(transparent)]
     Json(#[from] serde_json::Error),
     #[error(
-        "format: it is {0:?}, and this version reads {FORMAT:?}, or {ENCRYPTED_FORMAT:?} with recipients"
+        "format: it is {0:?}, and this version reads {FORMAT:?}, or {ENCRYPTED_FORMAT:?} with recipients, and their format 1"
     )]
     Format(String),
     #[error("it is not what was written: its spelling is another one")]

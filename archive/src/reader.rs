@@ -17,7 +17,7 @@ use quorate_core::{
     policy::{CertifiedCheckpoint, Policy, PolicyFileError},
     position::LogIndex,
 };
-use quorate_proto::v1::ListEpochsResponse;
+use quorate_proto::v1::{ListEpochsResponse, LogEntry};
 
 use crate::{
     block::{Block, Blocks},
@@ -161,19 +161,35 @@ impl Archive {
         ListEpochsResponse::decode(beside.epochs).ok()
     }
 
-    /// The checkpoint of each ledger, in the order of the manifest, if `policy` accepts all of them.
+    /// The checkpoint of each ledger that was not dropped, in the order of the manifest, if `policy` accepts all of them.
     ///
     /// # Errors
     /// [`ArchiveError::Policy`].
     pub fn certify(&self, policy: &Policy) -> Result<Vec<CertifiedCheckpoint>, ArchiveError> {
-        let certify = |ledger: &ArchivedLedger| {
-            policy.certify(ledger.note.clone()).map_err(|source| ArchiveError::Policy {
-                path: self.path(MANIFEST),
-                ledger: ledger.name.clone(),
-                source,
-            })
-        };
-        self.manifest.ledgers.iter().map(certify).collect()
+        self.manifest.ledgers.iter().map(|ledger| self.certify_ledger(policy, ledger)).collect()
+    }
+
+    pub(crate) fn certify_ledger(
+        &self,
+        policy: &Policy,
+        ledger: &ArchivedLedger,
+    ) -> Result<CertifiedCheckpoint, ArchiveError> {
+        policy.certify(ledger.note.clone()).map_err(|source| ArchiveError::Policy {
+            path: self.path(MANIFEST),
+            ledger: ledger.name.clone(),
+            source,
+        })
+    }
+
+    /// The entries of the segment that holds a leaf, and the log index of the first.
+    pub(crate) fn entries_at(
+        &self,
+        ledger: &ArchivedLedger,
+        index: LogIndex,
+    ) -> Result<(LogIndex, Vec<LogEntry>), ArchiveError> {
+        ChangingLedger::new(&*self.storage, ledger).read_at(index, |ledger, segment| {
+            Ok((segment.first, segment::read(&*self.storage, ledger, segment, self.identities.as_ref())?))
+        })
     }
 
     /// Passes every block of a ledger to `each`, in log order. Reading and hashing run on another thread.
@@ -259,7 +275,7 @@ impl Archive {
                 return Err(ArchiveError::file(self.path(name), "it does not belong to the archive"));
             }
         }
-        for ledger in &self.manifest.ledgers {
+        for ledger in self.manifest.all_ledgers() {
             ChangingLedger::new(&*self.storage, ledger).retry(|ledger| self.check_segments(ledger))?;
         }
         for Item { name, bytes } in self.storage.list(storage::LEDGERS)? {

@@ -2,8 +2,8 @@
 //!
 //! For each ledger it checks the log root over the leaves at the checkpoint's size, the revisions and previous
 //! indexes of each key, the state root in each commit leaf, and that times and epochs never fall. A value may
-//! be missing only if an operation in the log erased it. The archive must have exactly the ledgers that its
-//! `_system` has registered and not dropped, so none can be left out.
+//! be missing only if an operation in the log, or in the control ledger of its trail, erased it. The archive must have
+//! exactly the ledgers that its `_system` has registered, apart from expired ones, so none can be left out.
 //!
 //! Memory: the newest operation of every key, for one ledger at a time, and one segment. The verification of an export keeps most
 //! keys in a temporary file instead.
@@ -18,13 +18,15 @@ use quorate_core::{
     policy::{CertifiedCheckpoint, Policy},
     position::{Epoch, LogIndex, Micros, Revision, TreeSize},
     state_tree::leaf_hash,
+    trail::{self, StandIn},
     tree::Frontier,
 };
 
 use crate::{
     block::{Block, Transaction},
-    error::ArchiveError,
-    manifest::{ArchivedLedger, MANIFEST},
+    error::{ArchiveError, Gap},
+    manifest::{ArchivedLedger, MANIFEST, order_of},
+    obligations::Obligations,
     reader::Archive,
     spilling_tree::{SpillingTree, Value},
 };
@@ -41,6 +43,7 @@ pub type ValuePosition = (LogIndex, u32);
 pub struct Verified {
     pub(crate) cluster: ClusterOrigin,
     pub(crate) ledgers: Vec<VerifiedLedger>,
+    pub(crate) gaps: Vec<Gap>,
 }
 
 /// A ledger of a verified archive or export.
@@ -68,6 +71,12 @@ impl Verified {
     #[must_use]
     pub fn ledgers(&self) -> &[VerifiedLedger] {
         &self.ledgers
+    }
+
+    /// What a backup lacks, or keeps although it was erased.
+    #[must_use]
+    pub fn gaps(&self) -> &[Gap] {
+        &self.gaps
     }
 }
 
@@ -135,28 +144,86 @@ impl Archive {
     /// called with the number of leaves in each block.
     ///
     /// # Errors
+    /// [`ArchiveError`]: the first thing that is wrong, with its file. [`ArchiveError::Incomplete`] if there are gaps, unless the
+    /// cluster had no signed writes yet: its backups may be of a release that left out dropped ledgers.
+    pub fn verify(&self, policy: &Policy, progress: impl FnMut(u64)) -> Result<Verified, ArchiveError> {
+        let (verified, obligations) = self.recompute(policy, progress)?;
+        if obligations.forbids_gaps && !verified.gaps.is_empty() {
+            return Err(ArchiveError::Incomplete { path: self.place(), gaps: verified.gaps });
+        }
+        Ok(verified)
+    }
+
+    /// Like [`Archive::verify`], for a caller who uses what there is and accepts [gaps](Verified::gaps).
+    ///
+    /// # Errors
     /// [`ArchiveError`]: the first thing that is wrong, with its file.
-    pub fn verify(&self, policy: &Policy, mut progress: impl FnMut(u64)) -> Result<Verified, ArchiveError> {
-        let certified = self.certify(policy)?;
-        let mut ledgers = Vec::with_capacity(certified.len());
+    pub fn verify_contents(
+        &self,
+        policy: &Policy,
+        progress: impl FnMut(u64),
+    ) -> Result<Verified, ArchiveError> {
+        Ok(self.recompute(policy, progress)?.0)
+    }
+
+    fn recompute(
+        &self,
+        policy: &Policy,
+        mut progress: impl FnMut(u64),
+    ) -> Result<(Verified, Obligations), ArchiveError> {
+        let manifest = self.manifest();
+        let certify = |ledger| Ok((ledger, self.certify_ledger(policy, ledger)?));
+        let mut copies = manifest.all_ledgers().map(certify).collect::<Result<Vec<_>, ArchiveError>>()?;
+        let is_control = |name: &LedgerName| trail::of_control(name.as_str()).is_some();
+        // `_system` and the control ledgers come first, because they say what the others may lack.
+        copies.sort_by_key(|(ledger, _)| (!ledger.name.is_registry(), !is_control(&ledger.name)));
+        let mut verified =
+            Verified { cluster: manifest.cluster.clone(), ledgers: Vec::new(), gaps: Vec::new() };
+        let mut obligations = Obligations::default();
         let mut registered = BTreeSet::new();
-        for (ledger, certified) in self.manifest().ledgers.iter().zip(certified) {
+        for (ledger, certified) in copies {
+            let name = &ledger.name;
+            let (is_control, is_rotated) = (is_control(name), obligations.is_rotated(name));
             let mut state = LedgerReplay::default();
-            let wrong = |index, problem| self.wrong(ledger, index, problem);
+            let mut kept = 0;
             self.walk(ledger, |block| {
-                let leaves = u64::try_from(block.len()).unwrap_or(u64::MAX);
-                state.push(&block).map_err(|(index, problem)| wrong(index, problem))?;
-                progress(leaves);
-                Ok(())
+                if name.is_registry() {
+                    obligations.add_system(&block);
+                } else if is_control {
+                    obligations.add_control(name, &block);
+                } else if is_rotated {
+                    kept += state.account_for_trail(name, &block, &obligations);
+                }
+                state.push(&block).map_err(|(index, problem)| self.wrong(ledger, index, problem))?;
+                progress(u64::try_from(block.len()).unwrap_or(u64::MAX));
+                Ok::<_, ArchiveError>(())
             })?;
-            if ledger.name.is_registry() {
+            if name.is_registry() {
                 registered = state.registered().map_err(|problem| self.whole(ledger, problem))?;
             }
-            let verified = state.finish(&ledger.name, certified, ledger.bytes());
-            ledgers.push(verified.map_err(|problem| self.whole(ledger, problem))?);
+            let finished = state.finish(name, certified, ledger.bytes());
+            verified.ledgers.push(finished.map_err(|problem| self.whole(ledger, problem))?);
+            verified.gaps.extend((kept > 0).then(|| Gap::KeepsErased { ledger: name.clone(), values: kept }));
         }
         self.check_registry(&registered)?;
-        Ok(Verified { cluster: self.manifest().cluster.clone(), ledgers })
+        self.check_dropped(&obligations)?;
+        verified.gaps.extend(obligations.lacking(manifest));
+        verified.ledgers.sort_by(|a, b| order_of(&a.name).cmp(&order_of(&b.name)));
+        Ok((verified, obligations))
+    }
+
+    fn check_dropped(&self, obligations: &Obligations) -> Result<(), ArchiveError> {
+        for copy in &self.manifest().dropped {
+            let held = copy.checkpoint();
+            let problem = match obligations.dropped.get(&copy.name) {
+                None => "it is listed as dropped, but _system does not say so",
+                Some(end) if held.size < end.size() || held.root == end.root() => continue,
+                Some(_) => "it is not the log that _system says was dropped",
+            };
+            let (path, ledger) = (self.path(MANIFEST), copy.name.clone());
+            return Err(ArchiveError::Ledger { path, ledger, problem: problem.to_owned() });
+        }
+        Ok(())
     }
 
     fn check_registry(&self, registered: &BTreeSet<LedgerName>) -> Result<(), ArchiveError> {
@@ -273,6 +340,26 @@ impl LedgerReplay {
         }
         self.log.extend(block.leaf_hashes().iter().copied());
         Ok(())
+    }
+
+    /// Accepts that the next block lacks the values which its trail has erased, and returns how many of them it still has.
+    fn account_for_trail(&mut self, ledger: &LedgerName, block: &Block, obligations: &Obligations) -> u64 {
+        let mut missing = BTreeSet::new();
+        let mut kept = 0;
+        for transaction in block.transactions() {
+            let index = transaction.index();
+            for (position, (put, content)) in
+                (0..).zip(transaction.operations().iter().zip(transaction.contents()))
+            {
+                let stand_in = || StandIn::new(ledger.as_str(), index, position, &put.key, &put.value_digest);
+                if put.kind == OpKind::Put && obligations.is_erased(&stand_in()) {
+                    kept += u64::from(content.is_some());
+                    missing.insert((index, position));
+                }
+            }
+        }
+        self.accounted_for = Arc::new(missing);
+        kept
     }
 
     /// Collects missing values, and drops those that are erased now.

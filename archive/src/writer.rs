@@ -8,34 +8,29 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt, mem,
-    ops::Range,
     path::Path,
     sync::Arc,
 };
 
 use quorate_core::{
-    hash::leaf_hash,
     name::{ClusterOrigin, LedgerName},
-    note::SignedNote,
     policy::Policy,
-    position::LogIndex,
 };
-use quorate_proto::v1::LogEntry;
 
 use crate::{
-    block::check_entry,
     durable::NEW,
     encryption::Recipients,
-    erasure::{self, puts_without_value},
+    erasure,
     error::ArchiveError,
     folder::Folder,
     leftover::{self, Continued},
-    manifest::{ArchivedLedger, MANIFEST, Manifest, Segment},
-    merge::Merge,
+    manifest::{ArchivedLedger, MANIFEST, Manifest, order_of},
     reader::Archive,
-    segment::{self, Beside, SegmentWriter},
+    segment::Beside,
     storage::{self, Storage},
 };
+
+pub(crate) mod ledger;
 
 /// An archive that is being written. Dropping it before [`Writer::publish`] leaves the archive as it was.
 pub struct Writer {
@@ -46,8 +41,16 @@ pub struct Writer {
     /// Ledgers that an interrupted run may have continued.
     left: BTreeMap<LedgerName, Continued>,
     ledgers: Vec<ArchivedLedger>,
-    /// Dropped ledgers of which the storage still has files.
-    dropped: Vec<LedgerName>,
+    dropped: Vec<ArchivedLedger>,
+    /// The ledger that was begun and not finished, with `added` and `erased` from before it.
+    unfinished: Option<(LedgerName, u64, u64)>,
+    /// Ledgers whose copies are removed on purpose.
+    expired: BTreeSet<LedgerName>,
+    /// Ledgers that may have files which the next manifest does not name.
+    to_sweep: BTreeSet<LedgerName>,
+    /// Segments that keep an erased value in this run, and in the one that was committed last.
+    not_retained: BTreeSet<String>,
+    committed_not_retained: BTreeSet<String>,
     /// The proofs that are not stored yet.
     epochs: Beside,
     /// The newest proofs, which a merged segment of `_system` must keep.
@@ -138,6 +141,11 @@ impl Writer {
             left,
             ledgers,
             dropped: Vec::new(),
+            unfinished: None,
+            expired: BTreeSet::new(),
+            to_sweep: BTreeSet::new(),
+            not_retained: BTreeSet::new(),
+            committed_not_retained: BTreeSet::new(),
             epochs,
             newest_epochs: Beside::default(),
             added,
@@ -161,22 +169,11 @@ impl Writer {
         self.before.as_ref()
     }
 
-    /// Continues a ledger after the leaves that the archive has and those that an interrupted run left. `_system` must
-    /// come first, then the others by name.
-    pub fn ledger(&mut self, name: &LedgerName) -> LedgerWriter<'_> {
-        let left = self.left.remove(name);
-        let continued = left.unwrap_or_else(|| Continued::of(self.before.as_ref(), name));
-        let left: u64 = continued.segments.iter().rev().take(continued.left).map(|one| one.entries).sum();
-        self.added = self.added.saturating_add(left);
-        LedgerWriter { writer: self, name: name.clone(), continued, open: None }
-    }
-
-    /// Removes a ledger that the `_system` of this run says was dropped. What an earlier run copied of it may hold values that
-    /// were erased later. Its files are removed after the manifest was replaced.
-    pub fn leave_out(&mut self, name: &LedgerName) {
+    /// Removes a ledger that the `_system` of this run says has expired. Its files are removed after the manifest was replaced.
+    pub fn expire(&mut self, name: &LedgerName) {
         let is_archived = self.before.as_ref().is_some_and(|before| before.ledger(name).is_some());
         if self.left.remove(name).is_some() || is_archived {
-            self.dropped.push(name.clone());
+            self.expired.insert(name.clone());
         }
     }
 
@@ -196,36 +193,39 @@ impl Writer {
     /// # Errors
     /// As [`Writer::publish`]. The writer must then be dropped.
     pub fn commit(&mut self, policy: &Policy) -> Result<Published, ArchiveError> {
-        let before = self.before.iter().flat_map(|manifest| &manifest.ledgers);
-        let mut kept = before.map(|old| &old.name).filter(|name| !self.dropped.contains(name));
-        let written: BTreeSet<_> = self.ledgers.iter().map(|new| &new.name).collect();
-        let lost = kept.find(|name| !written.contains(name));
+        let written: BTreeSet<_> = self.ledgers.iter().chain(&self.dropped).map(|new| &new.name).collect();
+        let is_lost = |name: &&LedgerName| !written.contains(name) && !self.expired.contains(name);
+        let lost = self.before.iter().flat_map(Manifest::all_ledgers).map(|old| &old.name).find(is_lost);
         if let Some(lost) = lost {
             let problem = "the archive has it, and the cluster does not show it any more".to_owned();
             let (path, ledger) = (self.storage.path(MANIFEST), lost.clone());
             return Err(ArchiveError::Ledger { path, ledger, problem });
         }
-        let path = || self.storage.path(MANIFEST);
-        let wrong = |error: serde_json::Error| ArchiveError::file(path(), error);
+        let path = self.storage.path(MANIFEST);
+        let wrong = |error: serde_json::Error| ArchiveError::file(&path, error);
         let old = self.before.as_ref().map(Manifest::encode).transpose().map_err(wrong)?;
         let recipients = self.recipients.as_ref().map(Recipients::names).unwrap_or_default();
-        let ledgers = mem::take(&mut self.ledgers);
-        let manifest =
-            Manifest { cluster: self.cluster.clone(), policy: policy.clone(), recipients, ledgers };
+        let [ledgers, dropped] = [&mut self.ledgers, &mut self.dropped].map(|ledgers| {
+            ledgers.sort_by(|a, b| order_of(&a.name).cmp(&order_of(&b.name)));
+            mem::take(ledgers)
+        });
+        let (cluster, policy) = (self.cluster.clone(), policy.clone());
+        let manifest = Manifest { cluster, policy, recipients, ledgers, dropped, is_format_1: false };
         self.storage.replace(MANIFEST, old.as_deref(), &manifest.encode().map_err(wrong)?)?;
         let replaced = mem::take(&mut self.replaced);
-        for ledger in manifest.ledgers.iter().filter(|_| !replaced.is_empty()) {
+        for ledger in manifest.all_ledgers().filter(|_| !replaced.is_empty()) {
             for segment in ledger.segments.iter().filter(|segment| replaced.contains(&ledger.file(segment))) {
                 erasure::put_in_place(&*self.storage, &ledger.file(segment), segment)?;
             }
         }
-        let continued = self.before.replace(manifest).is_some();
         for segment in mem::take(&mut self.merged) {
             self.storage.remove(&segment)?;
         }
-        for ledger in mem::take(&mut self.dropped) {
-            self.storage.remove_folder(&storage::folder_of(&ledger))?;
+        for ledger in mem::take(&mut self.to_sweep).union(&mem::take(&mut self.expired)) {
+            leftover::sweep_ledger(&*self.storage, &manifest, ledger)?;
         }
+        self.committed_not_retained = mem::take(&mut self.not_retained);
+        let continued = self.before.replace(manifest).is_some();
         Ok(Published { added: mem::take(&mut self.added), continued, erased: mem::take(&mut self.erased) })
     }
 
@@ -238,15 +238,15 @@ impl Writer {
         self.storage.remove(storage::UNFINISHED).and(retained)
     }
 
-    /// Renews the [retention locks](Storage::retain) of all files. Call it only directly after a successful [`Writer::commit`], when
-    /// none of them has an erased value.
+    /// Renews the [retention locks](Storage::retain) of all files that have no erased value. Call it only directly after a successful
+    /// [`Writer::commit`].
     ///
     /// # Errors
     /// The store failed or refused.
     pub fn retain(&self) -> Result<(), ArchiveError> {
-        let ledgers = self.before.iter().flat_map(|manifest| &manifest.ledgers);
-        let segments: Vec<_> =
-            ledgers.flat_map(|ledger| ledger.segments.iter().map(|segment| ledger.file(segment))).collect();
+        let ledgers = self.before.iter().flat_map(Manifest::all_ledgers);
+        let files = ledgers.flat_map(|ledger| ledger.segments.iter().map(|segment| ledger.file(segment)));
+        let segments: Vec<_> = files.filter(|file| !self.committed_not_retained.contains(file)).collect();
         self.storage.retain(&segments)
     }
 
@@ -276,274 +276,6 @@ impl Writer {
         let hint = format!("; it has replaced or removed {MANIFEST}");
         Err(ArchiveError::Busy { path: self.storage.path(""), hint })
     }
-}
-
-/// A ledger of an archive that is being written.
-pub struct LedgerWriter<'w> {
-    writer: &'w mut Writer,
-    name: LedgerName,
-    continued: Continued,
-    open: Option<SegmentWriter>,
-}
-
-impl LedgerWriter<'_> {
-    /// Log index of the next leaf.
-    #[must_use]
-    pub fn next(&self) -> LogIndex {
-        self.continued.edge.size().next_index()
-    }
-
-    /// Adds the next leaf, with its contents.
-    ///
-    /// # Errors
-    /// The leaf is out of order, or the disk failed.
-    pub fn push(&mut self, entry: &LogEntry) -> Result<(), ArchiveError> {
-        let index = self.next();
-        if entry.index != index.get() {
-            let problem = format!("leaf {} was to be written, and {} comes next", entry.index, index);
-            let folder = self.writer.storage.path(&storage::folder_of(&self.name));
-            return Err(ArchiveError::file(folder, problem));
-        }
-        let mut segment = match self.open.take() {
-            Some(segment) => segment,
-            None => SegmentWriter::begin(&self.name, index),
-        };
-        let beside =
-            if self.name.is_registry() { mem::take(&mut self.writer.epochs) } else { Beside::default() };
-        let is_full = segment.push(entry, &beside)?;
-        self.continued.erased.add(entry);
-        if self.writer.recipients.is_some() {
-            self.continued.without_value.extend(puts_without_value(entry).map(|(put, _)| put));
-        }
-        self.continued.edge.push(leaf_hash(&entry.leaf));
-        self.writer.added = self.writer.added.saturating_add(1);
-        self.open = Some(segment);
-        if is_full { self.close_segment() } else { Ok(()) }
-    }
-
-    fn close_segment(&mut self) -> Result<(), ArchiveError> {
-        if let Some(segment) = self.open.take() {
-            self.continued
-                .segments
-                .push(segment.finish(&*self.writer.storage, self.writer.recipients.as_ref())?);
-        }
-        Ok(())
-    }
-
-    /// The leaves of each encrypted segment that holds an erased value. Call it after the last [`LedgerWriter::push`], and pass
-    /// the entries of each range to [`LedgerWriter::replace_segment`].
-    ///
-    /// # Errors
-    /// The disk failed.
-    pub fn segments_to_fetch(&mut self) -> Result<Vec<Range<LogIndex>>, ArchiveError> {
-        self.close_segment()?;
-        let Continued { segments, erased, .. } = &self.continued;
-        let stale =
-            segments.iter().filter(|segment| self.writer.recipients.is_some() && erased.is_in(segment));
-        Ok(stale.map(Segment::leaves).collect())
-    }
-
-    /// Stores a segment again without its erased values. The caller must have proven that the entries are this ledger's.
-    ///
-    /// # Errors
-    /// The entries are not those of one segment, or lack a value that the archive has and no leaf erases; or the disk failed.
-    pub fn replace_segment(&mut self, mut entries: Vec<LogEntry>) -> Result<(), ArchiveError> {
-        let first = LogIndex::new(entries.first().map_or(0, |entry| entry.index));
-        let segments = &self.continued.segments;
-        let found = segments.iter().position(|segment| are_leaves(&entries, &segment.leaves()));
-        let position = found.ok_or_else(|| self.cannot_replace(first, "the entries are not its own"))?;
-        if let Some(leaf) = self.first_withheld(&entries) {
-            let problem = format!(
-                "the replica withheld a value of leaf {leaf}, or it was erased during this run; run the command again"
-            );
-            return Err(self.cannot_replace(first, &problem));
-        }
-        self.accept_fetched(first, &mut entries)?;
-        self.store_in_place_of(position..position.saturating_add(1), &entries)
-    }
-
-    /// The first leaf that was pushed without a value, although no pushed leaf erases it. The archive would not verify if the
-    /// ledger ended here. Unless the replica withheld the value, the leaf that erases it follows a later checkpoint.
-    #[must_use]
-    pub fn awaits_erasure(&self) -> Option<LogIndex> {
-        self.continued.erased.first_unexplained()
-    }
-
-    /// The segments that should be merged. Call it after the last [`LedgerWriter::push`] and before
-    /// [`LedgerWriter::segments_to_fetch`].
-    ///
-    /// # Errors
-    /// The disk failed.
-    pub fn merge_due(&mut self) -> Result<Option<Merge>, ArchiveError> {
-        self.close_segment()?;
-        let segments = &self.continued.segments;
-        let is_registry = self.name.is_registry();
-        // What an interrupted run left is not proven yet, and the proofs in `_system` must not be lost.
-        if self.continued.left > 0 || (is_registry && self.writer.newest_epochs.epochs.is_empty()) {
-            return Ok(None);
-        }
-        let due = Merge::due(segments);
-        if due.is_none() && is_registry && !self.writer.epochs.epochs.is_empty() {
-            // New proofs came without a new leaf, so the last segment has to take them.
-            return Ok(Merge::starting_at(segments, segments.len().saturating_sub(1)));
-        }
-        Ok(due)
-    }
-
-    /// Whether [`LedgerWriter::merge`] needs the entries from the cluster.
-    #[must_use]
-    pub const fn is_encrypted(&self) -> bool {
-        self.writer.recipients.is_some()
-    }
-
-    /// Stores the segments of [`LedgerWriter::merge_due`] as one, without erased values. For an encrypted archive, `fetched` has
-    /// their entries, which the caller must have proven to be this ledger's. If those lack a value that the archive has and no
-    /// leaf erases yet, nothing is merged.
-    ///
-    /// # Errors
-    /// The entries are not those of the segments, a segment is damaged, or the disk failed.
-    pub fn merge(&mut self, merge: &Merge, fetched: Option<Vec<LogEntry>>) -> Result<(), ArchiveError> {
-        let first = merge.leaves.start;
-        let parts = merge.position..self.continued.segments.len();
-        let mut entries = match fetched {
-            Some(entries) => entries,
-            None => self.read_stored(merge.position)?,
-        };
-        if !are_leaves(&entries, &merge.leaves) {
-            return Err(self.cannot_replace(first, "the entries are not its own"));
-        }
-        if !self.is_encrypted() {
-            let removed: u64 = entries.iter_mut().map(|entry| self.continued.erased.remove_from(entry)).sum();
-            self.writer.erased = self.writer.erased.saturating_add(removed);
-        } else if self.first_withheld(&entries).is_some() {
-            return Ok(());
-        } else {
-            self.accept_fetched(first, &mut entries)?;
-        }
-        self.store_in_place_of(parts, &entries)
-    }
-
-    /// The entries of the unencrypted segments from a position on.
-    fn read_stored(&self, position: usize) -> Result<Vec<LogEntry>, ArchiveError> {
-        let storage = &*self.writer.storage;
-        let mut entries = Vec::new();
-        for part in self.continued.segments.iter().skip(position) {
-            let name = storage::segment_of(&self.name, part.first);
-            let decoded = segment::decode::<LogEntry>(segment::read_named(storage, &name, part)?);
-            entries.extend(decoded.map_err(|error| ArchiveError::file(storage.path(&name), error))?);
-        }
-        Ok(entries)
-    }
-
-    /// The first of these entries, fetched again for an encrypted archive, that lacks a value which the archive has and no pushed
-    /// leaf erases.
-    #[must_use]
-    pub fn first_withheld(&self, entries: &[LogEntry]) -> Option<LogIndex> {
-        let Continued { erased, without_value, .. } = &self.continued;
-        let mut missing = entries.iter().flat_map(puts_without_value);
-        let withheld =
-            missing.find(|(put, key)| !without_value.contains(put) && !erased.contains(put.0, key));
-        withheld.map(|((index, _), _)| index)
-    }
-
-    /// Checks entries that were fetched again, and takes every erased value out of them.
-    fn accept_fetched(&mut self, first: LogIndex, entries: &mut [LogEntry]) -> Result<(), ArchiveError> {
-        for entry in entries {
-            check_entry(entry)
-                .map_err(|problem| self.cannot_replace(first, &format!("leaf {}: {problem}", entry.index)))?;
-            let Continued { erased, without_value, .. } = &mut self.continued;
-            erased.remove_from(entry);
-            for (put, _) in puts_without_value(entry) {
-                if without_value.insert(put) {
-                    self.writer.erased = self.writer.erased.saturating_add(1);
-                }
-            }
-            // A replica that has not destroyed a value yet must not bring it back.
-            let index = LogIndex::new(entry.index);
-            for (_, position) in without_value.range((index, 0)..=(index, usize::MAX)) {
-                entry.contents.get_mut(*position).map(mem::take);
-            }
-        }
-        Ok(())
-    }
-
-    /// Stores entries as one segment beside the first of the segments at these positions, whose place it takes at the commit.
-    fn store_in_place_of(&mut self, parts: Range<usize>, entries: &[LogEntry]) -> Result<(), ArchiveError> {
-        let first = LogIndex::new(entries.first().map_or(0, |entry| entry.index));
-        let mut beside = Beside::default();
-        if self.name.is_registry() {
-            beside = self.writer.newest_epochs.clone();
-            self.writer.epochs = Beside::default();
-        }
-        let mut next = SegmentWriter::begin(&self.name, first);
-        for entry in entries {
-            next.push(entry, &mem::take(&mut beside))?;
-        }
-        let name = storage::segment_of(&self.name, first);
-        if self.writer.replaced.contains(&name) {
-            self.writer.storage.remove(&format!("{name}{}", storage::NEXT))?;
-        }
-        let stored = next.finish_as_next(&*self.writer.storage, self.writer.recipients.as_ref())?;
-        self.continued.erased.forget(&stored);
-        for part in self.continued.segments.splice(parts, [stored]).skip(1) {
-            self.writer.merged.push(storage::segment_of(&self.name, part.first));
-        }
-        self.writer.replaced.push(name);
-        Ok(())
-    }
-
-    fn cannot_replace(&self, first: LogIndex, problem: &str) -> ArchiveError {
-        let path = self.writer.storage.path(&storage::segment_of(&self.name, first));
-        ArchiveError::io("replace", path)(std::io::Error::other(problem.to_owned()))
-    }
-
-    /// Ends the ledger at its certified checkpoint. The leaves must lead to it.
-    ///
-    /// # Errors
-    /// [`ArchiveError::OtherHistory`], [`ArchiveError::Behind`]; or the disk failed.
-    pub fn finish(mut self, note: SignedNote) -> Result<(), ArchiveError> {
-        if let Some(stale) = self.segments_to_fetch()?.first() {
-            let path = self.writer.storage.path(&storage::segment_of(&self.name, stale.start));
-            return Err(ArchiveError::file(path, "it would keep a value that was erased"));
-        }
-        let checkpoint = note.checkpoint();
-        let (size, ledger) = (checkpoint.size, self.name.clone());
-        let (archived, found) = (self.continued.edge.size(), self.continued.edge.root());
-        if archived > size {
-            return Err(ArchiveError::Behind { ledger, archived, size });
-        }
-        if archived < size || found != checkpoint.root {
-            self.discard_left()?;
-            return Err(ArchiveError::OtherHistory { ledger, size, expected: checkpoint.root, found });
-        }
-        let Continued { edge, mut segments, erased, without_value, .. } = self.continued;
-        if self.writer.recipients.is_none() {
-            let (replaced, removed) = erased.remove(&*self.writer.storage, &self.name, &mut segments)?;
-            self.writer.replaced.extend(replaced);
-            self.writer.erased = self.writer.erased.saturating_add(removed);
-        }
-        self.writer.ledgers.push(ArchivedLedger { name: self.name, note, edge, segments, without_value });
-        Ok(())
-    }
-
-    /// Removes what an interrupted run left, if there is any: it may be why the leaves do not lead to the root.
-    fn discard_left(&self) -> Result<(), ArchiveError> {
-        let storage = &*self.writer.storage;
-        if self.continued.left == 0 {
-            return Ok(());
-        }
-        let archived = Continued::of(self.writer.before.as_ref(), &self.name).segments.len();
-        for segment in self.continued.segments.iter().skip(archived) {
-            storage.remove(&storage::segment_of(&self.name, segment.first))?;
-        }
-        let why = "it does not belong to this history, and was removed; run the command again";
-        let place = storage.path(&storage::folder_of(&self.name));
-        Err(ArchiveError::io("continue what an interrupted run left", place)(std::io::Error::other(why)))
-    }
-}
-
-fn are_leaves(entries: &[LogEntry], leaves: &Range<LogIndex>) -> bool {
-    entries.iter().map(|entry| entry.index).eq(leaves.start.get()..leaves.end.get())
 }
 
 /// The manifest, if there is one. Refuses storage that holds anything but a backup of this cluster.

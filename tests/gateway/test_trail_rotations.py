@@ -1,5 +1,7 @@
 """A trail is rotated under a file follower and an OpenTelemetry SDK, while every kind of process is killed.
 
+An auditor and a continuous backup run throughout. At the end, the backup alone has to bring the trail back.
+
 QUORATE_ROTATIONS sets the number of rotations, and QUORATE_SEED the moments of the kills. The cluster is hardened.
 """
 
@@ -21,7 +23,7 @@ from opentelemetry.exporter.otlp.proto.http.log_exporter import OTLPLogExporter
 from opentelemetry.sdk.logs import LoggerProvider
 from opentelemetry.sdk.logs.export import BatchLogRecordProcessor
 
-from harness import Cluster, Workspace, eventually, free_port, http
+from harness import Cluster, Shell, Workspace, eventually, free_port, http
 
 ROTATIONS = int(os.environ.get("QUORATE_ROTATIONS", "4"))
 SEED = int(os.environ.get("QUORATE_SEED", "1"))
@@ -29,6 +31,7 @@ USERS = ["ada", "bob", "cy", "dee", "eve"]
 # A drop waits for a minute after a ledger's last write. With this retention, long runs drop ledgers without waiting.
 MAINTAIN = "quorate trail maintain audit --every {every} --keep {keep} --archive-to archives"
 ROTATE = MAINTAIN.format(every="1ms", keep="65s")
+AUDIT = "quorate audit --dir audit --values --read-archives"
 
 
 class Writers:
@@ -169,10 +172,10 @@ def query(work):
     return work.json(f'quorate sql "{select}"')["rows"]
 
 
-def erase(work, user, code):
+def erase(work, user):
     select = f"""quorate sql "SELECT ledger, key, revision FROM events WHERE json -> 'body' ->> 'user' = '{user}'" """
     work.sh(f"{select} -o json > selected.json")
-    work.sh("quorate erase --from selected.json --i-understand audit --max 100000", code)
+    work.sh("quorate erase --from selected.json --i-understand audit --max 100000")
 
 
 def files_with(directory, text):
@@ -189,7 +192,7 @@ def decoded(path):
 
 
 def check_export(work, count, erased):
-    work.sh("quorate export --out all.csv; quorate policy export --trail --out auditor.policy")
+    work.sh("quorate export --out all.csv")
     offline = f"HOME={work.dir / 'auditor'} quorate verify --range all.csv --policy auditor.policy --ledger audit"
     work.sh(offline)
     with (work.dir / "all.csv").open(encoding="utf-8-sig", newline="") as file:
@@ -202,11 +205,64 @@ def check_export(work, count, erased):
     work.sh(offline, 10)
 
 
+def check_point_reads(work):
+    """Reads one event of each user from the first, a middle and the last rotated ledger."""
+    select = "SELECT ledger, key, json -> 'body' ->> 'user' AS user FROM events WHERE stream = 'file'"
+    rows = work.json(f'quorate sql "{select}"')["rows"]
+    ledgers = sorted({row["ledger"] for row in rows})[:-1]
+    chosen = [ledgers[0], ledgers[len(ledgers) // 2], ledgers[-1]]
+    samples = {(row["ledger"], row["user"]): row["key"] for row in rows if row["ledger"] in chosen}
+    assert {None, "user-cy"} <= {user for _, user in samples}
+    for (ledger, user), key in samples.items():
+        read = work.json(f"quorate get {key} -l {ledger} --single-ledger", 0 if user else 4)
+        assert read["state"] == ("present" if user else "erased") and (user is None or user in read["value"]["utf8"])
+    # The first ledger would prove that this event does not exist.
+    newest = max(rows, key=lambda row: row["ledger"])
+    assert work.run(f"quorate get {newest['key']}", None).returncode not in (0, 4)
+
+
+def check_auditor(work, auditor):
+    assert auditor.poll() is None, auditor.log.read_text()
+    auditor.terminate()
+    auditor.wait(timeout=60)
+    report = work.sh(f"{AUDIT} --once -o json")
+    assert all(f"audit.trail.{number + 2:06}" in report for number in range(ROTATIONS))
+
+
+def check_restore(work, count, erased):
+    """Restores a cluster from the backup, with no archive left."""
+    policies = ",".join(work.cluster.dev["policies"])
+    ports = [free_port() for _ in range(3)]
+    work.sh(f"quorate backup verify backup --policy {policies}")
+    node = f"--node 1=127.0.0.1:{':'.join(map(str, ports))}"
+    work.sh(f"quorate backup restore backup --policy {policies} --out new {node}")
+    with Shell(work.dir, work.dir / "new") as restored:
+        restored.env |= {
+            "QUORATE_LEDGER": "audit",
+            "QUORATE_ENDPOINTS": f"https://127.0.0.1:{ports[0]}",
+            "QUORATE_POLICY": "new/client/_system.policy",
+            "QUORATE_CACERT": "new/client/authority.crt",
+            "QUORATE_CERT": "new/operator/operator.crt",
+            "QUORATE_CERT_KEY": "new/operator/operator.key",
+        }
+        restored.start("quorate server --config new/node-1/quorate.toml")
+        eventually(lambda: is_ready({"http": f"http://127.0.0.1:{ports[2]}"}))
+        restored.sh("quorate backup accept --reason 'nothing was lost'")
+        restored.sh("quorate trail verify audit", 10)
+        restored.sh("quorate backup restore-archives backup --out archives")
+        restored.sh("quorate trail verify audit")
+        check_delivery(query(restored), count, erased)
+        check_point_reads(restored)
+
+
 def test_a_trail_survives_rotations_and_kills(tmp_path, monkeypatch):
     monkeypatch.setenv("NO_PROXY", "127.0.0.1")
     (tmp_path / "work").mkdir()
     with Cluster(tmp_path, options="--hardened") as cluster, Workspace(cluster, tmp_path / "work", "audit") as work:
         work.sh("quorate access close --yes; quorate ledger create audit")
+        # An auditor gets the policy long before the first rotation.
+        work.sh("quorate policy export --out auditor.policy")
+        backup, auditor = work.start("quorate backup create --follow --out backup"), work.start(AUDIT)
         writers = Writers(work)
         try:
             kills = rotate_with_kills(work, writers)
@@ -221,14 +277,18 @@ def test_a_trail_survives_rotations_and_kills(tmp_path, monkeypatch):
             check_delivery([*rows, rows[0]], writers.count)
 
         # The first erasure finds rotated ledgers on the nodes, and the second only archives.
-        erase(work, "user-ada", 1)
+        erase(work, "user-ada")
+        check_point_reads(work)
         work.sh(MAINTAIN.format(every="1d", keep="0s"))
         *rotated, _ = work.json("quorate trail show audit")["ledgers"]
         assert [ledger["state"] for ledger in rotated] == ["dropped"] * ROTATIONS
-        erase(work, "user-bob", 0)
+        erase(work, "user-bob")
         erased = ["user-ada", "user-bob"]
         check_delivery(query(work), writers.count, erased)
-        for directory in work.dir / "archives", tmp_path / ".cache":
+        check_auditor(work, auditor)
+        backup.terminate()
+        assert backup.wait(timeout=60) == 0, backup.log.read_text()
+        for directory in work.dir / "archives", work.dir / "backup", tmp_path / ".cache":
             assert [bool(files_with(directory, user)) for user in [*erased, "user-cy"]] == [False, False, True]
         check_export(work, writers.count, erased)
 
@@ -237,4 +297,6 @@ def test_a_trail_survives_rotations_and_kills(tmp_path, monkeypatch):
         verified = work.json("quorate trail verify audit", 10)["ledgers"]
         problems = [(ledger["name"], problem["kind"]) for ledger in verified for problem in ledger["problems"]]
         assert problems == [("audit.trail.000003", "missing")]
+        shutil.rmtree(work.dir / "archives")
+        check_restore(work, writers.count, erased)
         print(f"\n{ROTATIONS} rotations, {writers.count} events per writer; kills: {dict(kills)}")

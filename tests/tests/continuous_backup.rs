@@ -135,7 +135,7 @@ fn an_encrypted_backup_follows_through_an_outage_and_a_crash_and_restores() {
 }
 
 #[test]
-fn a_backup_in_an_object_store_merges_drops_ledgers_and_rests_with_the_cluster() {
+fn a_backup_in_an_object_store_merges_keeps_dropped_ledgers_and_rests_with_the_cluster() {
     let store = Store::start();
     let cluster = node();
     let shell = operator(&cluster)
@@ -156,7 +156,7 @@ fn a_backup_in_an_object_store_merges_drops_ledgers_and_rests_with_the_cluster()
     put_large(&shell);
     follower.catch_up();
     assert_eq!(segments(&backup, "default"), 1);
-    assert_eq!(fs::read_dir(backup.join("ledgers/old")).map_or(0, Iterator::count), 0);
+    assert_eq!(segments(&backup, "old"), 1);
 
     // The audit trail may record the last commands after they return.
     follower.catch_up();

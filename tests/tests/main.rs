@@ -27,6 +27,7 @@ mod append;
 mod ranges;
 mod retention;
 mod sql;
+mod trail_backup;
 mod trail_erasure;
 mod trail_name;
 

@@ -47,7 +47,7 @@ fn a_survivor_yields_what_the_first_policy_accepts() {
         let work = tempfile::tempdir().unwrap();
         let backup = Survivor::open(config).unwrap().write_backup(policy, work.path()).unwrap();
         let archive = Archive::open(&backup.directory).unwrap();
-        let verified = archive.verify(&archive.policy_over(policy).unwrap(), |_| ()).unwrap();
+        let verified = archive.verify_contents(&archive.policy_over(policy).unwrap(), |_| ()).unwrap();
         let default = verified.ledgers().iter().find(|ledger| ledger.name().as_str() == "default").unwrap();
         let tail = backup.uncertified.iter().find(|(name, _)| name == default.name());
         (tail.map(|(_, leaves)| *leaves), default.erased())

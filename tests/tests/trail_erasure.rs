@@ -1,14 +1,15 @@
-//! What is erased in a trail leaves its archives, and stays erased through a restore. `apps/admin/tests/rules` tests the selection.
+//! What is erased in a trail leaves its nodes and archives, and stays erased through a restore. `apps/admin/tests/rules` tests the selection.
 
 use std::{fs, process::Command, time::Duration};
 
-use quorate_client::{Micros, Transaction};
+use quorate_client::{Entry, KeyState, Micros, Query, ReadOptions, Transaction};
 use quorate_tests::{
     clock,
     cluster::{Cluster, binary},
     shell::{Ran, Shell},
     skip::{NO_SKIP, skip},
 };
+use quorate_trail::EventRef;
 
 use crate::credentials::support::{machine, node, operator, restore};
 
@@ -16,7 +17,7 @@ const CONFIRM: &str = "--i-understand default --max 9";
 
 /// Runs shell code in a cluster's directory, and checks its exit code and what it prints.
 #[track_caller]
-fn ends(cluster: &Cluster, shell: &Shell, line: &str, code: i32, words: &str) -> Ran {
+pub(crate) fn ends(cluster: &Cluster, shell: &Shell, line: &str, code: i32, words: &str) -> Ran {
     let ran = shell.script(&format!("cd '{}' && {line}", cluster.path().display()));
     let said = format!("{}{}", ran.stdout, ran.stderr);
     assert!(
@@ -28,14 +29,14 @@ fn ends(cluster: &Cluster, shell: &Shell, line: &str, code: i32, words: &str) ->
 }
 
 /// Writes a value under each key. A drop waits until no write can be retried, so the request is valid only briefly.
-async fn write(cluster: &Cluster, keys: &[&str]) {
+pub(crate) async fn write(cluster: &Cluster, keys: &[&str]) {
     let puts = keys.iter().fold(Transaction::new(), |all, key| all.put((*key).to_owned(), "secret"));
     let not_after = Micros::new(clock::micros_from_now(Duration::from_secs(4)));
     cluster.client("trust").ledger("default").commit(puts.not_after(not_after)).await.unwrap();
 }
 
 /// The number of those values in the files of an archive of `default`.
-fn secrets(cluster: &Cluster, archive: &str) -> usize {
+pub(crate) fn secrets(cluster: &Cluster, archive: &str) -> usize {
     fs::read_to_string(cluster.path().join(archive).join("default/leaves.jsonl"))
         .unwrap()
         .matches("\"c2VjcmV0\"")
@@ -72,7 +73,7 @@ async fn erased_values_leave_the_archives_of_a_hardened_trail() {
         "default",
     );
     as_eraser(&format!("quorate erase --from b.csv {CONFIRM}"), 1, "at least 0 of 1 value");
-    as_eraser(&format!("quorate erase --from a.csv {CONFIRM}"), 1, "ledger default: the nodes hold");
+    as_eraser(&format!("quorate erase --from a.csv {CONFIRM}"), 0, "erased 1 value");
 
     run("quorate ledger drop default --archive early --i-understand default", 10, "trail has erased: 1");
     run(
@@ -142,8 +143,8 @@ async fn an_archive_that_cannot_be_changed_is_listed_until_it_is_rewritten() {
         0,
         "",
     );
-    run("quorate erase a --revision 1 --i-understand a", 1, "the nodes hold");
-    let maintain = "quorate trail maintain default --every year --archive-to archives --identity age.key --recipients-file age.pub";
+    run("quorate erase a --revision 1 --i-understand a", 0, "erased 1 value");
+    let maintain = "quorate trail maintain default --every year --keep 0s --archive-to archives --identity age.key --recipients-file age.pub";
     run(maintain, 0, "values removed: 1");
     assert!(!cluster.path().join(format!("{archive}.unfinished")).exists());
 
@@ -153,6 +154,88 @@ async fn an_archive_that_cannot_be_changed_is_listed_until_it_is_rewritten() {
     run(erase, 1, "was NOT changed");
     run(&format!("{erase} --recipients-file age.pub"), 0, "values removed: 1");
     run(&format!("quorate ledger verify {archive} --identity age.key --key b"), 4, "erased");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_destroy_a_value_of_a_rotated_ledger_and_readers_prove_why() {
+    let mut cluster = node();
+    write(&cluster, &["a", "b", "c"]).await;
+    let admin = operator(&cluster);
+    let run = |line: &str, code, words| ends(&cluster, &admin, line, code, words);
+    run("quorate trail create default && quorate trail rotate default", 0, "");
+    let client = cluster.client("trust");
+    let first = client.ledger("default").single_ledger();
+    let before = first.current_checkpoint(ReadOptions::new()).await.unwrap().checkpoint().clone();
+    let index = first.get("a", ReadOptions::new()).await.unwrap().written.unwrap().index;
+    let puts = first.transaction(index).await.unwrap().operations;
+    let [of_a, of_b] = [0, 1].map(|at| {
+        String::from_utf8(EventRef::of("default", index, &puts[at]).stand_in().as_ref().to_vec()).unwrap()
+    });
+
+    // Neither an ordinary write nor an eraser of the control ledger alone reaches the value.
+    run(&format!("quorate put -l default.trail {of_b} '' && quorate delete -l default.trail {of_b}"), 0, "");
+    run("quorate access add other --role eraser --ledger default.trail --out other.key", 0, "");
+    let other = machine(&cluster, "other").with("QUORATE_API_KEY_FILE", "other.key");
+    let erase_stand_in = format!("quorate erase -l default.trail {of_b} --revision 1 --i-understand {of_b}");
+    ends(&cluster, &other, &erase_stand_in, 1, "this erasure in ledger default");
+
+    // The node has read the page with `c` ahead when the erasure comes.
+    let mut scan = first.scan(Query::Prefix(Vec::new()), ReadOptions::new()).page_size(1);
+    scan.next_page().await.unwrap();
+    let mut resumed = scan.clone();
+    scan.next_page().await.unwrap();
+    run(
+        "quorate erase a --revision 1 --i-understand a && quorate erase c --revision 1 --i-understand c",
+        0,
+        "erased 1 value",
+    );
+    resumed.next_page().await.unwrap();
+    assert_eq!(resumed.next_page().await.unwrap().unwrap().entries[0].value, None);
+    run(&format!("quorate put -l default.trail {of_a} '' && quorate delete -l default.trail {of_a}"), 0, "");
+    run("quorate get a --single-ledger", 4, "of the trail's control ledger (proven");
+    run("quorate erase a --revision 1 --i-understand a", 0, "nothing to erase");
+    run("quorate audit --dir audit --once --values && quorate trail verify default", 0, "");
+
+    cluster.kill_all();
+    cluster.start_all();
+    let erased = |entry: &Entry| {
+        matches!(entry.state, KeyState::Erased { .. }) && entry.written.unwrap().erased_in_trail
+    };
+    for options in [ReadOptions::new(), ReadOptions::new().at(index), ReadOptions::new().unverified()] {
+        let entries = first.scan(Query::Prefix(Vec::new()), options).all().await.unwrap();
+        assert_eq!(entries.iter().map(erased).collect::<Vec<_>>(), [true, false, true]);
+        let reads = first.get_many(&["a", "b"], options).await.unwrap();
+        assert!(matches!(reads[0].state, KeyState::Erased { .. }) && reads[1].value.is_some());
+    }
+    let history = first.history("a").all().await.unwrap();
+    assert!(history[0].value.is_none() && history[0].erased_in_trail);
+    let puts = first.transaction(index).await.unwrap().operations;
+    assert_eq!(puts.iter().map(|put| put.value.is_some()).collect::<Vec<_>>(), [false, true, false]);
+    let after = first.current_checkpoint(ReadOptions::new()).await.unwrap();
+    assert_eq!((after.checkpoint().size, after.checkpoint().root), (before.size, before.root));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_do_not_destroy_a_value_for_an_erasure_that_no_administrator_signed() {
+    let cluster = Cluster::start_as_of_release_0_3(1, false);
+    write(&cluster, &["a", "b"]).await;
+    let admin = operator(&cluster);
+    let run = |line: &str, code, words| ends(&cluster, &admin, line, code, words);
+    run("quorate trail create default && quorate trail rotate default", 0, "");
+    let erase = |key: &str| format!("quorate erase {key} --revision 1 --i-understand {key}");
+    run(&format!("{}; {}", erase("a"), erase("b")), 1, "ledger default: the nodes hold");
+    run("quorate backup create --out backup && quorate backup export backup --out export", 0, "");
+    assert_eq!(secrets(&cluster, "export"), 0);
+
+    run("quorate hardening enable --recovery-dir recovery --yes", 0, "");
+    run("quorate get a --single-ledger", 0, "secret");
+    run(&erase("a"), 1, "erased 1 value");
+    run("quorate get a --single-ledger", 4, "erased");
+    run("quorate get b --single-ledger", 0, "secret");
+    run("quorate trail maintain default --every year --archive-to archives --dry-run", 0, "archives/");
+    run(&erase("b"), 0, "erased 1 value");
+    let maintained = run("quorate trail maintain default --every year --archive-to archives", 0, "");
+    assert!(!maintained.stdout.contains("archives/"), "{}", maintained.stdout);
 }
 
 #[test]
@@ -175,11 +258,11 @@ fn erasures_survive_a_restore_whether_or_not_the_ledger_is_rotated_again() {
     );
     run(
         &format!("quorate erase --from stand-in.csv {CONFIRM}; quorate erase --from lost.csv {CONFIRM}"),
-        1,
+        0,
         "erased 1 value",
     );
     let thief = machine(&old, "thief").with("QUORATE_API_KEY_FILE", "thief.key");
-    ends(&old, &thief, &format!("quorate erase --from stolen.csv {CONFIRM}"), 1, "erased 1 value");
+    ends(&old, &thief, &format!("quorate erase --from stolen.csv {CONFIRM}"), 0, "erased 1 value");
     run("quorate backup create --to later", 0, "");
     old.kill_all();
 

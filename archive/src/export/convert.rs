@@ -1,6 +1,7 @@
 //! From an archive to an export, and back.
 
 use std::{
+    collections::BTreeSet,
     io::{BufRead as _, Read as _},
     path::Path,
     sync::Arc,
@@ -8,6 +9,8 @@ use std::{
 
 use prost::Message as _;
 use quorate_core::{
+    dropped::{DROPPED_PREFIX, dropped_key},
+    entry::Operation,
     epochs::membership_file_name,
     name::{ClusterOrigin, LedgerName},
     note::SignedNote,
@@ -66,13 +69,13 @@ impl Archive {
         if let Some(changes) = self.changes_of_replicas().filter(|changes| changes.epochs.len() > 1) {
             durable::write(&making.join(membership_file_name(&manifest.cluster)), &changes.encode_to_vec())?;
         }
-        for ledger in &manifest.ledgers {
+        for ledger in manifest.all_ledgers() {
             self.export_ledger(&making.join(ledger.name.as_str()), ledger, recipients, &mut progress)?;
         }
         let index = ExportIndex {
             format: EXPORT_FORMAT.to_owned(),
             cluster: manifest.cluster.to_string(),
-            ledgers: manifest.ledgers.iter().map(|ledger| ledger.name.to_string()).collect(),
+            ledgers: manifest.all_ledgers().map(|ledger| ledger.name.to_string()).collect(),
         };
         let index = serde_json::to_vec_pretty(&index);
         let index = index.map_err(|error| ArchiveError::file(making.join(INDEX), error))?;
@@ -142,6 +145,7 @@ pub fn import_with(
     if let Some(changes) = changes_in(export, &cluster)? {
         writer.keep_epochs(changes.encode_to_vec());
     }
+    let mut dropped = BTreeSet::new();
     for name in &index.ledgers {
         let name = LedgerName::new(name).map_err(|error| ArchiveError::file(&path, error))?;
         let note_file = format!("{name}/{CHECKPOINT}");
@@ -150,15 +154,27 @@ pub fn import_with(
             .map_err(|error| ArchiveError::file(&note_path, error))?;
         let note = SignedNote::parse(&note).map_err(|error| ArchiveError::file(&note_path, error))?;
         let (leaves, file) = leaves_file::open(export, &name, identities)?;
-        let mut target = writer.ledger(&name);
+        let mut target = match dropped.contains(&dropped_key(&name)) {
+            true => writer.dropped_ledger(&name),
+            false => writer.ledger(&name),
+        };
         let there = usize::try_from(target.next().get()).unwrap_or(usize::MAX);
         progress(target.next().get());
-        for (number, line) in (1..).zip(file.lines()).skip(there) {
+        // All of `_system` is read, also if an interrupted run has stored some, because it says which ledgers were dropped.
+        let skipped = if name.is_registry() { 0 } else { there };
+        for (number, line) in (1..).zip(file.lines()).skip(skipped) {
             let line = line.map_err(|error| leaves_file::unreadable(&leaves, error))?;
             let wrong = |problem: String| ArchiveError::file(&leaves, format!("line {number}: {problem}"));
             let line: LeafLine = serde_json::from_str(&line).map_err(|error| wrong(error.to_string()))?;
-            target.push(&line.into_entry().map_err(|error| wrong(error.to_string()))?)?;
-            progress(1);
+            let entry = line.into_entry().map_err(|error| wrong(error.to_string()))?;
+            if name.is_registry() {
+                let keys = entry.operations.iter().filter_map(|bytes| bytes.get(Operation::FIXED_LEN..));
+                dropped.extend(keys.filter(|key| key.starts_with(DROPPED_PREFIX)).map(<[u8]>::to_vec));
+            }
+            if number > there {
+                target.push(&entry)?;
+                progress(1);
+            }
         }
         target.finish(note)?;
     }

@@ -114,7 +114,7 @@ impl Export {
         if record.ledger != name.as_str() || !record.is_frozen() {
             return Err(open("_system says that it is not frozen"));
         }
-        let Verified { cluster, ledgers } = verified;
+        let Verified { cluster, ledgers, .. } = verified;
         let ledgers = <[VerifiedLedger; 2]>::try_from(ledgers);
         let [system, ledger] = ledgers.map_err(|_| open("it was not verified"))?;
         Ok(FrozenLedger { cluster, system, ledger, index, revision, reason: record.reason })

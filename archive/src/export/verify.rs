@@ -184,7 +184,11 @@ impl Export {
         mut each: impl FnMut(&LedgerName, &Block),
     ) -> Result<Verified, ArchiveError> {
         let ledgers = self.ledgers.iter().map(|name| self.verify_ledger(name, policy, &mut each));
-        Ok(Verified { cluster: self.cluster.clone(), ledgers: ledgers.collect::<Result<_, _>>()? })
+        Ok(Verified {
+            cluster: self.cluster.clone(),
+            ledgers: ledgers.collect::<Result<_, _>>()?,
+            gaps: Vec::new(),
+        })
     }
 
     fn verify_ledger(

@@ -10,7 +10,7 @@
 mod membership;
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     error::Error,
     fs,
     io::{BufRead as _, BufReader},
@@ -18,14 +18,17 @@ use std::{
 };
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
+use prost::Message as _;
 use quorate_core::{
     entry::{Leaf, OpKind, Operation, TransactionLeaf, meta_digest, ops_root},
+    frozen::{FROZEN_PREFIX, FreezeRecord},
     hash::{Hash, leaf_hash},
-    name::Origin,
+    name::{LedgerName, Origin},
     note::SignedNote,
     policy::{CertifiedCheckpoint, Policy, PolicyError},
     position::LogIndex,
     state_tree::MemoryStateTree,
+    trail::StandIn,
     tree::Frontier,
 };
 use serde_json::Value;
@@ -51,11 +54,25 @@ pub fn verify_export(dir: &Path, policy: &Path, mut verified: impl FnMut(&str, u
     let origin =
         Origin::parse(policy.logs().first().ok_or("the export's policy lists no log")?.key().name())?;
     let later = membership::later_policies(dir, &policy, origin.cluster()).map_err(|error| error.to_string());
+    let mut trails = Trails::default();
+    let mut ledgers = Vec::new();
     for name in names {
         let name = name.as_str().ok_or("a ledger's name is no string")?;
         let dir = dir.join(name);
-        let leaves = certify(&dir, &policy, &later).and_then(|certified| ledger(&dir, &certified));
-        verified(name, leaves.map_err(|error| format!("{name}: {error}"))?);
+        let state =
+            State { name, tree: MemoryStateTree::default(), absent: BTreeMap::new(), trails: &mut trails };
+        let read = certify(&dir, &policy, &later).and_then(|certified| ledger(&dir, &certified, state));
+        ledgers.push((name, read.map_err(|error| format!("{name}: {error}"))?));
+    }
+    // Only now are all control ledgers known.
+    for (name, (leaves, absent)) in ledgers {
+        let is_erased = |put: &StandIn| trails.rotated.contains(name) && trails.erased.contains(put);
+        if let Some(put) = absent.iter().find(|put| !is_erased(put)) {
+            return Err(
+                format!("{name}: a value written at {} is missing and was not erased", put.index).into()
+            );
+        }
+        verified(name, leaves);
     }
     Ok(())
 }
@@ -74,8 +91,12 @@ fn certify(dir: &Path, policy: &Policy, later: &Result<Vec<Policy>, String>) -> 
     })
 }
 
-fn ledger(dir: &Path, certified: &CertifiedCheckpoint) -> Outcome<usize> {
+/// Returns the number of leaves, and the puts that have no value although the ledger does not erase them.
+fn ledger(dir: &Path, certified: &CertifiedCheckpoint, state: State<'_>) -> Outcome<(usize, Vec<StandIn>)> {
     let checkpoint = certified.checkpoint();
+    if Origin::parse(&checkpoint.origin)?.ledger().as_str() != state.name {
+        return Err("the checkpoint is of another ledger".into());
+    }
     let size = usize::try_from(checkpoint.size.get())?;
     let leaves = entries(dir, size)?;
     let hashes: Vec<Hash> = leaves.iter().map(|leaf| leaf_hash(leaf)).collect();
@@ -83,8 +104,7 @@ fn ledger(dir: &Path, certified: &CertifiedCheckpoint) -> Outcome<usize> {
         return Err("the leaves do not lead to the checkpoint's root".into());
     }
     tiles(dir, hashes)?;
-    states(dir, &leaves)?;
-    Ok(size)
+    Ok((size, states(dir, &leaves, state)?))
 }
 
 /// Groups of three digits, all but the last marked with an x; then the width of a partial tile.
@@ -138,28 +158,34 @@ fn tiles(dir: &Path, mut below: Vec<Hash>) -> Outcome<()> {
     Ok(())
 }
 
-/// The present state, and the values that are not there and were not erased so far.
+/// The ledgers that `_system` has rotated, and the stand-ins that control ledgers have erased.
 #[derive(Default)]
-struct State {
-    tree: MemoryStateTree,
-    absent: BTreeSet<(u64, Vec<u8>)>,
+struct Trails {
+    rotated: BTreeSet<String>,
+    erased: BTreeSet<StandIn>,
 }
 
-fn states(dir: &Path, leaves: &[Vec<u8>]) -> Outcome<()> {
-    let mut state = State::default();
+/// The present state of a ledger, and the values that are not there and were not erased so far.
+struct State<'a> {
+    name: &'a str,
+    tree: MemoryStateTree,
+    absent: BTreeMap<(u64, Vec<u8>), StandIn>,
+    trails: &'a mut Trails,
+}
+
+fn states(dir: &Path, leaves: &[Vec<u8>], mut state: State<'_>) -> Outcome<Vec<StandIn>> {
     let mut lines = BufReader::new(fs::File::open(dir.join("leaves.jsonl"))?).lines();
     for (index, leaf) in (0_u64..).zip(leaves) {
         let line: Value = serde_json::from_str(&lines.next().ok_or("leaves.jsonl ends early")??)?;
         state.leaf(index, leaf, &line).map_err(|problem| format!("leaf {index}: {problem}"))?;
     }
-    match state.absent.first() {
-        Some((index, _)) => Err(format!("a value written at {index} is missing and was not erased").into()),
-        None if lines.next().is_some() => Err("leaves.jsonl has more lines than there are leaves".into()),
-        None => Ok(()),
+    match lines.next() {
+        Some(_) => Err("leaves.jsonl has more lines than there are leaves".into()),
+        None => Ok(state.absent.into_values().collect()),
     }
 }
 
-impl State {
+impl State<'_> {
     fn leaf(&mut self, index: u64, leaf: &[u8], line: &Value) -> Outcome<()> {
         if line.get("index").and_then(Value::as_u64) != Some(index) || bytes(line, "leaf")? != leaf {
             return Err("its line in leaves.jsonl shows another one".into());
@@ -174,8 +200,10 @@ impl State {
 
     fn transaction(&mut self, index: u64, leaf: &TransactionLeaf, line: &Value) -> Outcome<()> {
         let mut operations = Vec::new();
-        for shown in line.get("operations").and_then(Value::as_array).into_iter().flatten() {
-            operations.push(self.operation(index, shown)?);
+        for (position, shown) in
+            (0..).zip(line.get("operations").and_then(Value::as_array).into_iter().flatten())
+        {
+            operations.push(self.operation(index, position, shown)?);
         }
         let salt = bytes(line, "meta_salt")?.try_into().map_err(|_| "a salt has 16 bytes")?;
         let opens = meta_digest(&salt, &bytes(line, "meta")?) == leaf.meta_digest;
@@ -185,20 +213,36 @@ impl State {
         Err("the operations or the meta do not open the leaf".into())
     }
 
-    fn operation(&mut self, index: u64, shown: &Value) -> Outcome<Vec<u8>> {
+    fn operation(&mut self, index: u64, position: u32, shown: &Value) -> Outcome<Vec<u8>> {
         let encoded = bytes(shown, "operation")?;
         let operation = Operation::decode(&encoded)?;
         match (operation.kind, shown.get("wrote")) {
             (OpKind::Put, Some(wrote)) => {
                 let salt = bytes(wrote, "salt")?.try_into().map_err(|_| "a salt has 16 bytes")?;
-                if !operation.wrote(&salt, &bytes(wrote, "attributes")?, &bytes(wrote, "value")?) {
+                let value = bytes(wrote, "value")?;
+                if !operation.wrote(&salt, &bytes(wrote, "attributes")?, &value) {
                     return Err("a value does not open its digest".into());
                 }
+                if self.name == LedgerName::SYSTEM && operation.key.starts_with(FROZEN_PREFIX) {
+                    let rotation =
+                        Some(FreezeRecord::decode(value.as_slice())?).filter(FreezeRecord::is_rotation);
+                    self.trails.rotated.extend(rotation.map(|record| record.ledger));
+                }
             }
-            (OpKind::Put, None) => drop(self.absent.insert((index, operation.key.clone()))),
+            (OpKind::Put, None) => {
+                let put = StandIn::new(
+                    self.name,
+                    LogIndex::new(index),
+                    position,
+                    &operation.key,
+                    &operation.value_digest,
+                );
+                self.absent.insert((index, operation.key.clone()), put);
+            }
             (OpKind::Erase, None) => {
                 let erased = operation.prev_index.map_or(u64::MAX, LogIndex::get);
                 self.absent.remove(&(erased, operation.key.clone()));
+                self.trails.erased.extend(StandIn::erased_by(self.name, &operation));
             }
             (OpKind::Delete, None) => {}
             (OpKind::Delete | OpKind::Erase, Some(_)) => return Err("contents of what wrote nothing".into()),

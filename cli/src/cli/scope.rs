@@ -89,9 +89,10 @@ pub(super) const USES: &[Uses] = &[
     client(&[], &[
         "access changes", "access close", "access issuer add", "access issuer enable", "access issuer list",
         "access issuer remove", "access key", "access list", "access logins", "access open", "backup accept",
-        "backup create", "evidence submit", "hardening add-key", "hardening allow-unsigned", "hardening enable",
-        "hardening remove-key", "hardening require-signatures", "hardening rotate-recovery-key", "hardening show",
-        "ledger archive", "ledger create", "ledger drop", "ledger freeze", "ledger list", "ledger show", "ledger thaw", "login",
+        "backup create", "backup restore-archives", "evidence submit", "hardening add-key", "hardening allow-unsigned",
+        "hardening enable", "hardening remove-key", "hardening require-signatures", "hardening rotate-recovery-key",
+        "hardening show", "ledger archive", "ledger create", "ledger drop", "ledger expire", "ledger freeze", "ledger list",
+        "ledger show", "ledger thaw", "login",
         "member add", "member depose", "member drain", "member invite", "member list", "member move", "member promote",
         "member remove", "member replace", "member transfer", "policy membership", "sigstore check", "trail show",
         "trail verify",

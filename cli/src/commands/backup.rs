@@ -16,6 +16,7 @@ mod follow;
 mod reconcile;
 #[cfg(feature = "server")]
 mod restore;
+mod restore_archives;
 mod verify;
 
 pub(crate) use create::show_progress;
@@ -39,6 +40,7 @@ enum Command {
     Restore(restore::Args),
     Reconcile(reconcile::Args),
     Accept(accept::Args),
+    RestoreArchives(restore_archives::Args),
     Export(export::ExportArgs),
     Import(export::ImportArgs),
 }
@@ -51,6 +53,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         Command::Restore(args) => restore::run(global, args),
         Command::Reconcile(args) => reconcile::run(global, args),
         Command::Accept(args) => accept::run(global, args),
+        Command::RestoreArchives(args) => restore_archives::run(global, args),
         Command::Export(args) => export::export(global, args),
         Command::Import(args) => export::import(global, args),
     }

@@ -41,8 +41,8 @@ age also requires the auditor or reader role (see docs/operations/retention.md).
   quorate erase --prefix events/ --older-than 365d --i-understand default --max 100000
 
 In a trail, the command covers all ledgers, and rewrites the archives of those that were dropped. It
-exits with code 1 and lists them if an archive cannot be changed, or if the nodes hold values of a
-rotated ledger until it is dropped.")]
+exits with code 1 and lists them if an archive cannot be changed. It does the same for a rotated ledger
+if the cluster does not have signed writes yet, because only then do the nodes destroy such values.")]
 pub(crate) struct Args {
     /// Key, 1 to 1,024 bytes
     #[arg(value_name = "KEY", requires = "revision", required_unless_present_any = ["prefix", "older_than", "from"])]

@@ -152,7 +152,7 @@ fn sbom_table(sboms: &[profile::Document]) -> String {
 
 fn table(inspection: &Inspection, writes: &[(HistoryEntry, Option<Record>)]) -> String {
     let Inspection { key, read, .. } = inspection;
-    let mut shown = format!("key {} {}\n", text::key(key), text::key_state(read.state));
+    let mut shown = format!("key {} {}\n", text::key(key), text::key_state(read));
     if let Some(written) = &read.written {
         shown.push_str(&format!(
             "latest write: revision {}, index {}, {} bytes\n",

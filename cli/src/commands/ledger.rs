@@ -6,6 +6,7 @@ use quorate_trail::{names, rotation_of};
 use serde::Serialize;
 
 use crate::args::{Global, IfNotExists};
+use crate::confirm::confirm;
 use crate::error::{CliError, Exit};
 use crate::output::{Table, text};
 use crate::session::{Session, online};
@@ -76,14 +77,28 @@ Verifies the whole archive, and checks that it holds exactly the frozen ledger. 
 only the ledger's name, its final checkpoint and the location of the archive, and free its disk space
 and memory. Receipts remain valid, and commands that read use the archive, with the same proofs.
 
-A drop cannot be undone. The next backup no longer contains the ledger, so keep more than one copy of
-the archive. Access control does not protect an archive, and its values cannot be erased. A ledger
-that holds untrusts cannot be dropped. If the command is interrupted, run it again.
+A drop cannot be undone. Backups keep the ledger until it expires. Access control does not protect an
+archive, and only a trail can erase its values. A ledger that holds untrusts cannot be dropped. If the
+command is interrupted, run it again.
 
   quorate ledger drop builds-2025 --archive /archive/builds-2025 --dry-run
   quorate ledger drop builds-2025 --archive s3://archives/builds-2025 --i-understand builds-2025
   quorate get --ledger builds-2025 greeting")]
     Drop(drop::Args),
+    /// End the retention of a dropped ledger, so that backups delete it (requires the administrator role)
+    #[command(after_help = "\
+The next run of each backup deletes its copy of the ledger, and verification no longer requires the
+copy or the archive. Delete the archive yourself. Expiry cannot be undone.
+
+  quorate ledger expire builds-2018 --i-understand builds-2018")]
+    Expire {
+        /// Name of the ledger, which must be dropped
+        #[arg(value_name = "NAME")]
+        name: String,
+        /// Confirm without a prompt by repeating the name of the ledger
+        #[arg(long, value_name = "NAME")]
+        i_understand: Option<String>,
+    },
     /// Verify an archived ledger offline, and optionally look up a key or a receipt in it
     #[command(after_help = "\
 Recomputes every root and tile from the leaves, and checks that the ledger is frozen at this size.
@@ -127,6 +142,8 @@ struct Ledger {
     freeze: Option<Freeze>,
     /// The location of its archive; `null` unless it was dropped.
     archive: Option<String>,
+    /// Whether the retention of the dropped ledger has ended.
+    expired: bool,
     /// The next ledger of its trail; `null` unless a rotation has frozen it.
     rotated_to: Option<String>,
 }
@@ -154,6 +171,7 @@ impl Ledger {
                 revision: freeze.revision.to_string(),
             }),
             archive: ledger.archive.clone(),
+            expired: ledger.is_expired,
             rotated_to: freeze
                 .and_then(|freeze| names::successor(&ledger.name, &freeze.reason))
                 .map(str::to_owned),
@@ -166,6 +184,12 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         Command::Verify(args) => archive::verify(global, args),
         Command::Archive(args) => archive::archive(global, args),
         Command::Drop(args) => drop::run(global, args),
+        command @ Command::Expire { name, i_understand } => {
+            let consequence =
+                format!("every backup will delete its copy of ledger {name}, and that cannot be undone");
+            confirm(i_understand.as_deref(), name, &format!("{consequence}.\nType its name"), &consequence)?;
+            online(global, async |session| carry_out(session, command).await)
+        }
         command => online(global, async |session| carry_out(session, command).await),
     }
 }
@@ -190,6 +214,11 @@ async fn carry_out(session: &Session, command: &Command) -> Result<Exit, CliErro
             refuse_rotated(session, name).await?;
             client.admin().thaw(name, reason, *expect_revision).await?;
             (vec![session.client.ledger_info(name).await?], "it accepts writes".to_owned())
+        }
+        Command::Expire { name, .. } => {
+            client.ledger(name).expire().await?;
+            let done = "expired: the next run of each backup deletes its copy; delete the archive yourself";
+            (vec![session.client.ledger_info(name).await?], done.to_owned())
         }
         _ => (client.list_ledgers().await?, String::new()),
     };
@@ -249,6 +278,7 @@ fn table(document: &Document) -> String {
     let mut notes = String::new();
     for ledger in &document.ledgers {
         let state = match (&ledger.archive, ledger.frozen) {
+            (Some(_), _) if ledger.expired => "expired",
             (Some(_), _) => "dropped",
             (None, true) if ledger.rotated_to.is_some() => "rotated",
             (None, true) => "frozen",
@@ -295,10 +325,11 @@ mod tests {
             frozen: freeze.is_some(),
             freeze,
             archive: None,
+            expired: false,
             rotated_to: None,
         };
         let document = Document { ledgers: vec![ledger(None), ledger(Some(freeze(true)))], verified: true };
-        let expected = r#"{"schema": 1,"kind": "ledgers","ledgers": [{"name": "default","origin": "o","log_vkey": "o+1+2","size": "26","frozen": false,"freeze": null,"archive": null,"rotated_to": null},{"name": "default","origin": "o","log_vkey": "o+1+2","size": "26","frozen": true,"freeze": {"frozen": true,"reason": "full","revision": "1"},"archive": null,"rotated_to": null}],"verified": true}"#;
+        let expected = r#"{"schema": 1,"kind": "ledgers","ledgers": [{"name": "default","origin": "o","log_vkey": "o+1+2","size": "26","frozen": false,"freeze": null,"archive": null,"expired": false,"rotated_to": null},{"name": "default","origin": "o","log_vkey": "o+1+2","size": "26","frozen": true,"freeze": {"frozen": true,"reason": "full","revision": "1"},"archive": null,"expired": false,"rotated_to": null}],"verified": true}"#;
         assert_eq!(compact("ledgers", &document), expected);
     }
 }

@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_client::{CertifiedCheckpoint, KeyState};
+use quorate_client::{CertifiedCheckpoint, KeyState, Read};
 pub(crate) use quorate_core::display::{count, key, line, lines, shorten, thousands};
 pub(crate) use quorate_notary::shell_word;
 
@@ -29,12 +29,16 @@ fn short_name(name: &str) -> String {
 }
 
 /// The state of a key, to follow its name.
-pub(crate) fn key_state(state: KeyState) -> String {
-    match state {
+pub(crate) fn key_state<T>(read: &Read<T>) -> String {
+    let is_in_trail = read.written.is_some_and(|write| write.erased_in_trail);
+    match read.state {
         KeyState::Present => "has a value".to_owned(),
         KeyState::NeverWritten => "was never written".to_owned(),
         KeyState::Deleted => "is deleted".to_owned(),
         KeyState::Expired => "has expired".to_owned(),
+        KeyState::Erased { at } if is_in_trail => {
+            format!("was erased by transaction {at} of the trail's control ledger")
+        }
         KeyState::Erased { at } => format!("was erased by transaction {at}"),
     }
 }

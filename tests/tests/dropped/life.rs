@@ -64,10 +64,10 @@ async fn a_ledger_stays_dropped_and_readable_whatever_happens_to_the_cluster() {
     done(&shell, &format!("member promote {new}"));
     is_readable(&cluster, cluster.policy_of_all(4), "all four").await;
 
-    assert!(cluster.path().join("backup/ledgers/old").exists());
+    // The backup takes the end of the ledger from the archive, with a checkpoint of the new members.
     done(&shell, "backup create --to backup");
-    assert!(!cluster.path().join("backup/ledgers/old").exists());
     done(&shell, "backup verify backup");
+    assert_eq!(done(&shell, "get key -l old --archive backup --raw").stdout, "last");
     cluster.kill_all();
     let mut restored = Cluster::made_by(1, |out| {
         let mut command = Command::new(binary());

@@ -5,7 +5,7 @@ use std::fmt;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use quorate_archive::{Entries, Export, Identities, Storage, open_index};
+use quorate_archive::{Archive, Entries, Export, Identities, MANIFEST, SegmentEntries, Storage, open_index};
 use quorate_archive_s3::{BucketError, Location};
 use quorate_client::{
     ArchiveSource, ArchivedLog, DroppedLedger, IndexFile, LogEntry, LogIndex, TemporaryFile,
@@ -33,7 +33,8 @@ impl fmt::Debug for Archives {
 }
 
 impl Archives {
-    /// Reads from this location instead of the recorded one, or from `LOCATION/<ledger>` if that holds an archive.
+    /// Reads from this location instead of the recorded one, or from `LOCATION/<ledger>` if that holds an archive. The location
+    /// may also be a backup.
     #[must_use]
     pub fn at(self, location: Location) -> Self {
         Self { location: Some(location), ..self }
@@ -74,6 +75,10 @@ impl ArchiveSource for Archives {
             }
             location => location?.open()?,
         };
+        if self.location.is_some() && storage.read(MANIFEST)?.is_some() {
+            let backup = Archive::open_in(storage)?.decrypt_with(self.identities.clone())?;
+            return Ok(Box::new(InBackup(Mutex::new(SegmentEntries::open(backup, ledger.name())?))));
+        }
         let entries = Mutex::new(Entries::open(Arc::clone(&storage), ledger.name(), &self.identities)?);
         Ok(Box::new(Stored {
             storage,
@@ -118,6 +123,19 @@ impl ArchivedLog for Stored {
     fn index(&self) -> io::Result<Option<Box<dyn IndexFile>>> {
         let file = open_index(&*self.storage, &self.ledger, &self.identities).map_err(io::Error::other)?;
         Ok(file.map(|file| Box::new(file) as _))
+    }
+
+    fn temporary_file(&self) -> io::Result<Box<dyn TemporaryFile>> {
+        Ok(Box::new(tempfile::tempfile()?))
+    }
+}
+
+/// A backup has no index, so the client builds one.
+struct InBackup(Mutex<SegmentEntries>);
+
+impl ArchivedLog for InBackup {
+    fn entry(&self, index: LogIndex) -> io::Result<LogEntry> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(index).map_err(io::Error::other)
     }
 
     fn temporary_file(&self) -> io::Result<Box<dyn TemporaryFile>> {

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::TryStreamExt as _;
-use quorate_archive::{ArchiveError, LedgerWriter, Writer};
+use quorate_archive::{ArchiveError, LedgerWriter, TrailErasure, Writer};
 use quorate_client::{
     CertifiedCheckpoint, CheckpointOptions, Client, Ledger, LogIndex, Policy, ReadOptions, TreeSize,
 };
@@ -16,6 +17,9 @@ use quorate_core::name::LedgerName;
 use quorate_proto::v1::LogEntry;
 
 use super::error::BackupError;
+
+/// How long to wait for the checkpoint of a ledger that no longer grows.
+pub(super) const CHECKPOINT_WITHIN: Duration = Duration::from_secs(30);
 
 /// How many times a copy moves to a later checkpoint to include an erasure.
 const ADVANCES: usize = 32;
@@ -38,7 +42,7 @@ pub struct LedgerCopy {
     pub added: u64,
     /// The checkpoint up to which the ledger was copied.
     pub certified: Arc<CertifiedCheckpoint>,
-    policy: Arc<Policy>,
+    pub(super) policy: Arc<Policy>,
 }
 
 /// A ledger, and the checkpoint up to which it is to be copied.
@@ -46,8 +50,18 @@ pub(super) struct Target {
     pub(super) name: LedgerName,
     pub(super) ledger: Ledger,
     pub(super) certified: Arc<CertifiedCheckpoint>,
-    /// Whether a later checkpoint will do too.
-    pub(super) may_advance: bool,
+    pub(super) kind: Kind,
+}
+
+/// Decides what a copy does about a value that is missing although no copied leaf erases it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// It moves to a later checkpoint, which covers the erasure.
+    Growing,
+    /// It leaves that to the caller.
+    Fixed,
+    /// It fails.
+    Dropped,
 }
 
 /// Copies what is new in a ledger, up to the checkpoint `until`, or else up to one that covers every acknowledged write.
@@ -58,25 +72,38 @@ pub(super) async fn copy_ledger(
     until: Option<CheckpointOptions>,
     progress: &mut impl FnMut(Progress),
 ) -> Result<LedgerCopy, BackupError> {
-    let ledger = client.ledger(name.as_str());
-    let may_advance = until.is_none();
+    let ledger = client.ledger(name.as_str()).single_ledger();
+    let kind = if until.is_none() { Kind::Growing } else { Kind::Fixed };
     let certified = match until {
         Some(until) => ledger.checkpoint(until).await?,
         None => ledger.current_checkpoint(ReadOptions::new()).await?,
     };
-    copy_to(writer, Target { name: name.clone(), ledger, certified, may_advance }, &mut 0, progress).await
+    copy_to(writer, Target { name: name.clone(), ledger, certified, kind }, &[], &mut 0, progress).await
 }
 
 /// Copies what is new in a ledger. While `merge_bytes` is positive, it also merges small segments and deducts their size.
 pub(super) async fn copy_to(
     writer: &mut Writer,
     target: Target,
+    erasures: &[TrailErasure],
     merge_bytes: &mut u64,
     progress: &mut impl FnMut(Progress),
 ) -> Result<LedgerCopy, BackupError> {
     let archived = writer.before().and_then(|before| before.ledger(&target.name));
+    let is_unchanged = archived.is_some_and(|archived| {
+        archived.checkpoint().size == target.certified.checkpoint().size
+            && erasures.iter().all(|(_, at)| *at < archived.erasures_applied)
+    });
     let archived = archived.map_or(TreeSize::ZERO, |archived| archived.checkpoint().size);
-    let mut copy = Copying { writer: writer.ledger(&target.name), target, advances: 0 };
+    let mut writer = match target.kind {
+        Kind::Dropped => writer.dropped_ledger(&target.name),
+        Kind::Growing | Kind::Fixed => writer.ledger(&target.name),
+    };
+    // A continuous backup would otherwise index all erasures of a trail in every round.
+    if !is_unchanged {
+        writer.erase_in_trail(erasures);
+    }
+    let mut copy = Copying { writer, target, advances: 0 };
     copy.append(progress).await?;
     if *merge_bytes > 0
         && let Some(merge) = copy.writer.merge_due()?
@@ -90,7 +117,7 @@ pub(super) async fn copy_to(
     }
     while let Some(leaves) = copy.writer.segments_to_fetch()?.first() {
         let entries = copy.fetch(leaves).await?;
-        while copy.target.may_advance
+        while copy.target.kind == Kind::Growing
             && let Some(leaf) = copy.writer.first_withheld(&entries)
         {
             copy.advance(leaf).await?;
@@ -128,7 +155,7 @@ impl Copying<'_> {
                 }
             }
             match self.writer.awaits_erasure() {
-                Some(leaf) if self.target.may_advance => self.advance(leaf).await?,
+                Some(leaf) if self.target.kind != Kind::Fixed => self.advance(leaf).await?,
                 _ => return Ok(()),
             }
         }
@@ -136,9 +163,9 @@ impl Copying<'_> {
 
     /// Moves to the current checkpoint, because a value of `leaf` is missing.
     async fn advance(&mut self, leaf: LogIndex) -> Result<(), BackupError> {
-        if self.advances == ADVANCES {
+        if self.advances == ADVANCES || self.target.kind == Kind::Dropped {
             let why = format!(
-                "the replica withheld a value of leaf {leaf}, or values are erased faster than they are copied; run the command again"
+                "a value of leaf {leaf} was withheld, or was erased while the ledger was copied; run the command again"
             );
             return Err(ArchiveError::io("copy", self.target.name.as_str())(io::Error::other(why)).into());
         }
@@ -152,14 +179,14 @@ impl Copying<'_> {
     }
 }
 
-/// One policy for all ledgers that were copied.
-pub(super) fn joined_policy(system: &LedgerCopy, others: &[LedgerCopy]) -> Result<Policy, BackupError> {
+/// One policy for all ledgers that were copied. The cosigners are those of the first, which is that of `_system`.
+pub(super) fn joined_policy(policies: &[Arc<Policy>]) -> Result<Policy, BackupError> {
     let mut logs: Vec<&VerifierKey> = Vec::new();
     let mut seen = BTreeSet::new();
-    for log in std::iter::once(system).chain(others).flat_map(|copy| copy.policy.logs()) {
+    for log in policies.iter().flat_map(|policy| policy.logs()) {
         if seen.insert((log.key().name(), log.key().public_key())) {
             logs.push(log.key());
         }
     }
-    Ok(policy_files::with_logs(&logs, &system.policy)?)
+    Ok(policy_files::with_logs(&logs, &policies[0])?)
 }

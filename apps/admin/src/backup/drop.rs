@@ -19,10 +19,10 @@ use quorate_notary::Verdict;
 use quorate_notary::rule::Slot;
 use quorate_time::clock;
 
-use super::copy::Progress;
+use super::copy::{CHECKPOINT_WITHIN, Progress};
 use super::erased::recorded_erasures;
 use super::error::BackupError;
-use super::frozen::{CHECKPOINT_WITHIN, frozen_ledger};
+use super::frozen::frozen_ledger;
 
 /// A ledger whose archive was verified, and which may be dropped. Only [`plan_drop`] makes one.
 #[derive(Debug)]
@@ -95,7 +95,7 @@ pub(crate) async fn verify_for_drop(
 
 /// The proven size and root of a frozen ledger, and whether it was dropped already.
 async fn final_state(client: &Client, name: &str) -> Result<(TreeSize, Hash, bool), BackupError> {
-    let (info, ledger) = (frozen_ledger(client, name).await?, client.ledger(name));
+    let (info, ledger) = (frozen_ledger(client, name).await?, client.ledger(name).single_ledger());
     if let Some(dropped) = ledger.dropped().await? {
         return Ok((dropped.size(), dropped.root(), true));
     }

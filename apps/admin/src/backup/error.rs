@@ -6,7 +6,7 @@ use quorate_archive::ArchiveError;
 use quorate_archive_s3::BucketError;
 use quorate_client::files::FileError;
 use quorate_client::{LogIndex, TreeSize};
-use quorate_core::name::NameError;
+use quorate_core::name::{LedgerName, NameError};
 use quorate_core::policy::PolicyFileError;
 
 /// A backup or a ledger archive could not be completed.
@@ -27,6 +27,15 @@ pub enum BackupError {
     Bucket(#[from] BucketError),
     #[error("_system registers {name:?}: {source}")]
     Registry { name: String, source: NameError },
+    #[error("the record in _system that drops ledger {0} is invalid")]
+    DropRecord(String),
+    #[error(
+        "all other ledgers were backed up, but dropped ledgers are incomplete in the backup, or keep erased values: {}",
+        .0.iter().map(|it| format!("ledger {}: {}", it.ledger, it.reason)).collect::<Vec<_>>().join("; ")
+    )]
+    Incomplete(Vec<Unreached>),
+    #[error("the cluster was restored, and erasures that it has lost may not have been reapplied yet")]
+    RestorePending,
     #[error("ledger {0} is not frozen: it still grows")]
     NotFrozen(String),
     #[error("ledger {0} was thawed and frozen again while it was copied")]
@@ -59,4 +68,15 @@ pub enum BackupError {
     Untrusts { ledger: String, count: usize, first: String },
     #[error("{} is not empty: {found} is in it", path.display())]
     NotEmpty { path: PathBuf, found: String, holds_archive: bool },
+}
+
+/// A dropped ledger whose copy in a backup could not be brought up to date.
+#[derive(Debug, Clone)]
+pub struct Unreached {
+    /// The ledger.
+    pub ledger: LedgerName,
+    /// What failed.
+    pub reason: String,
+    /// Whether the backup has any of it.
+    pub has_copy: bool,
 }

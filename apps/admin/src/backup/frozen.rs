@@ -8,7 +8,6 @@ use std::fs;
 use std::io::{self, BufWriter};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use quorate_archive::{
     Archive, ArchiveError, Export, Folder, FrozenLedger, Identities, NewDirectory, Recipients, STATEMENT,
@@ -18,17 +17,27 @@ use quorate_client::files::FileError;
 use quorate_client::{ArchiveIndexWriter, CheckpointOptions, Client, LedgerInfo};
 use quorate_core::name::LedgerName;
 
-use super::copy::{Progress, copy_ledger, joined_policy};
+use super::copy::{CHECKPOINT_WITHIN, Progress, copy_ledger, joined_policy};
 use super::erased::open_without_erased;
 use super::error::BackupError;
-
-/// How long to wait for the checkpoint of the frozen ledger.
-pub(super) const CHECKPOINT_WITHIN: Duration = Duration::from_secs(30);
 
 /// Exports a frozen ledger and `_system` to the directory `to`, which must be empty or missing, and verifies the result.
 ///
 /// With `recipients`, no value is on the disk in the clear at any time. File operations and verification block the calling thread.
 pub async fn archive_ledger(
+    client: &Client,
+    name: &str,
+    to: &Path,
+    recipients: Option<&Recipients>,
+    progress: impl FnMut(Progress),
+) -> Result<FrozenLedger, BackupError> {
+    check_empty(to)?;
+    refuse_dropped(client, name).await?;
+    Box::pin(write_to_directory(client, name, to, recipients, progress)).await
+}
+
+/// Like [`archive_ledger`], also for a dropped ledger that the client can read.
+pub(super) async fn write_to_directory(
     client: &Client,
     name: &str,
     to: &Path,
@@ -47,6 +56,25 @@ pub async fn archive_ledger(
 /// The same for an object store. The export is made and verified in the directory `NAME.unfinished` below `work`, which needs room
 /// for about twice the ledger, and is then uploaded.
 pub async fn archive_ledger_to_store(
+    client: &Client,
+    name: &str,
+    to: (Arc<dyn Storage>, &Path),
+    recipients: Option<&Recipients>,
+    progress: impl FnMut(Progress),
+) -> Result<FrozenLedger, BackupError> {
+    refuse_dropped(client, name).await?;
+    Box::pin(write_to_store(client, name, to, recipients, progress)).await
+}
+
+async fn refuse_dropped(client: &Client, name: &str) -> Result<(), BackupError> {
+    match client.ledger_info(name).await?.archive {
+        Some(location) => Err(BackupError::Dropped { ledger: name.to_owned(), location }),
+        None => Ok(()),
+    }
+}
+
+/// Like [`archive_ledger_to_store`], also for a dropped ledger that the client can read.
+pub(super) async fn write_to_store(
     client: &Client,
     name: &str,
     (to, work): (Arc<dyn Storage>, &Path),
@@ -77,9 +105,6 @@ async fn verified_export(
     progress: &mut impl FnMut(Progress),
 ) -> Result<(PathBuf, FrozenLedger), BackupError> {
     let before = frozen_ledger(client, name).await?;
-    if let Some(location) = before.archive {
-        return Err(BackupError::Dropped { ledger: before.name, location });
-    }
     // The result is verified before it is encrypted to the recipients, whose secret keys are not here.
     let identities = recipients.map(|_| Identities::ephemeral()).unwrap_or_default();
     let staging = identities.recipients().ok();
@@ -147,7 +172,7 @@ async fn export(
     let system = copy_ledger(client, &mut writer, &LedgerName::system(), None, progress).await?;
     let whole = CheckpointOptions::at_size(ledger.size.unwrap_or_default()).wait(CHECKPOINT_WITHIN);
     let own = copy_ledger(client, &mut writer, &name, Some(whole), progress).await?;
-    writer.publish(&joined_policy(&system, &[own])?)?;
+    writer.publish(&joined_policy(&[system.policy, own.policy])?)?;
     Archive::open(&segments)?.decrypt_with(identities.clone())?.export_for(&export, staging, |_| {})?;
     Ok(export)
 }

@@ -1,5 +1,5 @@
 //! Copies ledgers from a running cluster: all of them into a backup, once or continuously, or a frozen one into an archive in open formats.
-//! Drops an archived ledger from the cluster, and reads it from its archive afterwards.
+//! Drops an archived ledger from the cluster, reads it from its archive afterwards, and rebuilds that archive from a backup.
 
 mod archives;
 mod copy;
@@ -10,6 +10,9 @@ mod error;
 mod follow;
 mod frozen;
 mod metrics;
+mod rebuild;
+mod round;
+mod trails;
 
 pub use archives::Archives;
 pub(crate) use archives::below;
@@ -19,7 +22,8 @@ pub(crate) use drop::verify_for_drop;
 pub use drop::{DropPlan, plan_drop};
 pub(crate) use erased::remove_erased;
 pub use erased::{ProvenErasures, proven_erasures};
-pub use error::BackupError;
+pub use error::{BackupError, Unreached};
 pub use follow::{Follower, is_transient};
 pub use frozen::{archive_ledger, archive_ledger_to_store};
 pub use metrics::{METRICS, Metrics};
+pub use rebuild::{Rebuilt, RestoredArchive, restore_archives};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_client::{Access, AccessChange, Client, Hash, Issuer, Principal};
 use quorate_core::access::{ACCESS_KEY, AccessRecord, PRINCIPAL_PREFIX};
-use quorate_core::dropped::DROPPED_PREFIX;
+use quorate_core::dropped::{DROPPED_PREFIX, EXPIRED_PREFIX};
 use quorate_core::frozen::{FROZEN_PREFIX, FreezeRecord};
 use quorate_core::hardening::{HardeningError, RecordWrite, SystemRecords};
 use quorate_core::login::ISSUER_PREFIX;
@@ -140,7 +140,15 @@ impl LostAccess {
                 write.key.strip_prefix(DROPPED_PREFIX).filter(|_| now.get(&write.key).is_none())
             {
                 steps.push(format!(
-                    "ledger {} was dropped, so its lost erasures and untrusts are unknown: if it exists, archive and drop it again",
+                    "ledger {} was dropped: if it exists, archive and drop it again; unless the source holds all of it, its lost erasures \
+                     and untrusts are unknown",
+                    name.escape_ascii()
+                ));
+            } else if let Some(name) =
+                write.key.strip_prefix(EXPIRED_PREFIX).filter(|_| now.get(&write.key).is_none())
+            {
+                steps.push(format!(
+                    "ledger {0} had expired: run `quorate ledger expire {0}`",
                     name.escape_ascii()
                 ));
             } else if let Some(name) = write.key.strip_prefix(FROZEN_PREFIX)

@@ -63,7 +63,7 @@ impl LostErasures {
         counts: &mut Counts,
     ) -> Result<(), ReconcileError> {
         for (name, events) in &self.stand_ins {
-            let ledger = control.client().ledger(name);
+            let ledger = control.client().ledger(name).single_ledger();
             if !exists(&ledger).await? {
                 continue;
             }

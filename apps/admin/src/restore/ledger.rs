@@ -89,7 +89,7 @@ impl LostLedger {
         dry_run: bool,
         changes: &mut LedgerChanges,
     ) -> Result<(), ReconcileError> {
-        let ledger = client.ledger(&self.name);
+        let ledger = client.ledger(&self.name).single_ledger();
         let notary = Notary::new(ledger.clone());
         Box::pin(self.erasures.reapply_stand_ins(&ledger, dry_run, &mut changes.erased)).await?;
         let mut dry_run = dry_run;

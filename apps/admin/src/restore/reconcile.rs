@@ -48,7 +48,7 @@ impl Reconciliation {
         old_policy: &Policy,
         ignored: &[String],
     ) -> Result<Self, ReconcileError> {
-        source.verify(&source.policy_over(old_policy)?, |_| {})?;
+        source.verify_contents(&source.policy_over(old_policy)?, |_| {})?;
         let mut lost = Self { client: client.clone(), access: None, ledgers: Vec::new() };
         for ledger in lost_ledgers(client, source, ignored).await? {
             if ledger.ledger.name.is_registry() {

@@ -35,7 +35,7 @@ pub(super) async fn lost_ledgers<'a>(
     let shared =
         shared_history(&client.lineage().await?, other, &lineage_in(archive)?).ok_or_else(unrelated)?;
     let mut lost = Vec::new();
-    for ledger in &archive.manifest().ledgers {
+    for ledger in archive.manifest().all_ledgers() {
         let kept = shared.get(ledger.name.as_str());
         let cut_off = LogIndex::new(kept.map_or(0, |kept| kept.size));
         if ledger.checkpoint().size.next_index() > cut_off {

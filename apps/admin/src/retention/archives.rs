@@ -3,9 +3,10 @@
 use quorate_archive::{ArchiveError, Export, Identities, Recipients, Removal};
 use quorate_archive_s3::Location;
 use quorate_client::DroppedLedger;
-use quorate_trail::{Erasures, Trail};
+use quorate_trail::{Erasures, Trail, rotation_of};
 
 use super::error::RetentionError;
+use super::on_nodes::Destruction;
 use crate::backup::{Archives, BackupError, remove_erased};
 
 /// What it takes to find, read and write the archives of a trail.
@@ -45,7 +46,7 @@ pub struct ArchiveErasures {
     pub rewritten: Vec<RewrittenArchive>,
     /// The archives that may still hold erased values.
     pub unchanged: Vec<UnchangedArchive>,
-    /// The ledgers whose erased values the nodes hold until they are dropped.
+    /// The ledgers of which the nodes still hold erased values, because they were erased before the cluster had signed writes.
     pub on_nodes: Vec<HeldOnNodes>,
 }
 
@@ -77,13 +78,13 @@ pub struct UnchangedArchive {
     pub is_missing: bool,
 }
 
-/// A rotated ledger that has erasures and is not dropped yet.
+/// A rotated ledger with erasures that the nodes have not carried out.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct HeldOnNodes {
     /// The ledger.
     pub ledger: String,
-    /// The number of its recorded erasures.
+    /// The number of those erasures.
     pub values: usize,
 }
 
@@ -122,13 +123,17 @@ pub async fn apply_erasures_in(
     let Some(first) = ledgers.first() else { return Ok(result) };
     // A single ledger finds its control ledger even if it was rotated after `trail` was opened.
     let erasures = Erasures::read(&Trail::single(&trail.client().ledger(first))).await?;
+    let destruction = Destruction::read(trail.client()).await?;
+    let known = trail.client().list_ledgers().await?;
     for ledger in ledgers.iter().cloned() {
         let values = erasures.in_ledger(&ledger).count();
         if values == 0 {
             continue;
         }
         let Some(dropped) = trail.client().ledger(&ledger).dropped().await? else {
-            result.on_nodes.push(HeldOnNodes { ledger, values });
+            let rotated = Box::pin(rotation_of(trail.client(), &ledger)).await?.map(|rotation| rotation.time);
+            let values = destruction.held(&erasures, &ledger, rotated);
+            result.on_nodes.extend((values > 0).then_some(HeldOnNodes { ledger, values }));
             continue;
         };
         let location = access
@@ -145,6 +150,9 @@ pub async fn apply_erasures_in(
             Err(error) => error,
         };
         let is_missing = matches!(error, BackupError::Archive(ArchiveError::Absent { .. }));
+        if is_missing && known.iter().any(|it| it.name == ledger && it.is_expired) {
+            continue;
+        }
         result.unchanged.push(UnchangedArchive {
             ledger,
             location,

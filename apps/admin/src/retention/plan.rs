@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use quorate_client::{Bytes, CheckpointOptions, Error, Ledger, Revision};
 use quorate_keys::registry::is_protected;
-use quorate_trail::{Erasures, Member};
+use quorate_trail::{Erasures, EventRef, Member};
 
 use super::error::{MAX_STAND_INS, MAX_VALUES, RetentionError};
 use super::list::Row;
+use super::on_nodes::Destruction;
 use super::scope::Scope;
 use super::select::{Scan, Selected, Selection, Target};
 
@@ -139,7 +140,7 @@ struct Planner<'a> {
     anywhere: BTreeMap<&'a Target, Option<&'a str>>,
     /// The selected values that no later write has replaced so far, each as the number of its part and its revision.
     latest: HashMap<Bytes, (usize, Revision)>,
-    erasures: Option<Erasures>,
+    erasures: Option<(Erasures, Destruction)>,
     plan: TrailPlan,
     is_checked: bool,
 }
@@ -180,7 +181,7 @@ impl<'a> Planner<'a> {
             Err(error) => return Err(error),
         }
         if is_rotated && !part.values.is_empty() {
-            self.leave_out_recorded(&mut part).await?;
+            self.leave_out_recorded(member, &mut part).await?;
         }
         self.plan.ledgers.push(part);
         // With `keep_current`, the count is not final yet, so only memory limits it here.
@@ -253,17 +254,24 @@ impl<'a> Planner<'a> {
         Ok(values)
     }
 
-    async fn leave_out_recorded(&mut self, part: &mut LedgerPlan) -> Result<(), Error> {
-        let erasures = match self.erasures.take() {
-            Some(erasures) => erasures,
-            None => Erasures::read(self.scope.trail()).await?,
+    /// An erasure that the nodes have not carried out stays in the plan if repeating it makes them do so.
+    async fn leave_out_recorded(&mut self, member: &Member, part: &mut LedgerPlan) -> Result<(), Error> {
+        let (erasures, destruction) = match self.erasures.take() {
+            Some(known) => known,
+            None => {
+                (Erasures::read(self.scope.trail()).await?, Destruction::read(member.ledger.client()).await?)
+            }
         };
         let selected = part.values.len();
         let name = part.ledger.name();
-        part.values
-            .retain(|value| value.event(name).is_none_or(|event| erasures.erased_at(&event).is_none()));
+        let can_destroy = destruction.is_enabled() && member.ledger.dropped().await?.is_none();
+        let is_done = |event: EventRef| match member.rotation.as_ref().filter(|_| can_destroy) {
+            Some(rotation) => destruction.has_destroyed(&erasures, rotation.time, &event),
+            None => erasures.erased_at(&event).is_some(),
+        };
+        part.values.retain(|value| !value.event(name).is_some_and(is_done));
         part.recorded = selected - part.values.len();
-        self.erasures = Some(erasures);
+        self.erasures = Some((erasures, destruction));
         Ok(())
     }
 

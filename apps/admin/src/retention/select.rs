@@ -180,7 +180,7 @@ async fn indexes_of(ledger: &Ledger, revisions: &[&Target]) -> Result<Vec<LogInd
     while let Some(entry) = history.try_next().await? {
         if is_listed(entry.revision) || entry.revision.previous().is_some_and(is_listed) {
             indexes.push(entry.index);
-            indexes.extend(entry.erased_at);
+            indexes.extend(entry.erased_at.filter(|_| !entry.erased_in_trail));
         }
         if entry.revision <= revisions[0].revision {
             break;

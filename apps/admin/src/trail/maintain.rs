@@ -19,7 +19,7 @@ use super::error::TrailError;
 use super::rotate::{NotaryRecords, Repaired, check, plan_repair, repair, rotate};
 use super::schedule::Period;
 use crate::backup::{BackupError, below};
-use crate::retention::{ArchiveAccess, ArchiveErasures, apply_erasures_in, retire};
+use crate::retention::{ArchiveAccess, ArchiveErasures, Destruction, apply_erasures_in, retire};
 
 /// What [`maintain`] is to do.
 pub struct Schedule {
@@ -40,7 +40,7 @@ pub struct Schedule {
 pub struct Archiving {
     /// Each archive is stored under `<cluster's short id>/<ledger>` here, because a restored cluster may reuse a ledger's name.
     pub to: Location,
-    /// How long a ledger stays on the nodes after its rotation, unless it has erasures. `None` is for ever.
+    /// How long a ledger stays on the nodes after its rotation, unless they hold erased values of it. `None` is for ever.
     pub keep: Option<Duration>,
     /// Where an archive for an object store is prepared.
     pub work_dir: PathBuf,
@@ -153,13 +153,15 @@ async fn archive_due(
 ) -> Result<(), TrailError> {
     let client = trail.client();
     let erasures = Erasures::read(trail).await?;
+    let destruction = Destruction::read(client).await?;
     let ledgers = client.list_ledgers().await?;
     let is_due = |member: &&Member| {
         let name = member.ledger.name();
         let Some(rotation) = &member.rotation else { return false };
         let age = Duration::from_micros(clock::now().since(rotation.time).unwrap_or_default());
         find(&ledgers, name).is_some_and(|info| info.archive.is_none())
-            && (archiving.keep.is_some_and(|keep| age >= keep) || erasures.in_ledger(name).next().is_some())
+            && (archiving.keep.is_some_and(|keep| age >= keep)
+                || destruction.held(&erasures, name, Some(rotation.time)) > 0)
     };
     let due: Vec<&str> = trail.members().iter().filter(is_due).map(|member| member.ledger.name()).collect();
     let directory = below(&archiving.to, short_id(client));

@@ -10,10 +10,11 @@ use quorate_client::{DroppedLedger, Error, Ledger, LogIndex, Micros, OpKind, Rea
 use quorate_keys::registry::TRAIL_LINK;
 use quorate_trail::{Erasures, EventRef, Link, Member, Trail};
 
+use super::checks::find;
 use super::error::TrailError;
 use super::rotate::interrupted;
 use crate::backup::BackupError;
-use crate::retention::ArchiveAccess;
+use crate::retention::{ArchiveAccess, Destruction};
 
 /// The result for one ledger of a trail.
 #[derive(Debug, Clone)]
@@ -58,7 +59,7 @@ impl Problem {
     }
 }
 
-/// Verifies the ledgers that were current at or after `since`, oldest first. `on_ledger` is told of each before it is verified. File
+/// Verifies the ledgers that were current at or after `since` and have not expired, oldest first. `on_ledger` is told of each before it is verified. File
 /// operations block the calling thread.
 pub async fn verify(
     trail: &Trail,
@@ -67,13 +68,20 @@ pub async fn verify(
     mut on_ledger: impl FnMut(&str),
 ) -> Result<Vec<VerifiedLedger>, TrailError> {
     let erasures = Erasures::read(trail).await?;
+    let destruction = Destruction::read(trail.client()).await?;
+    let ledgers = trail.client().list_ledgers().await?;
     // This is read first, so that a rotation that completes meanwhile does not look like one without a link.
     let is_interrupted = interrupted(trail).await?.is_some();
     let mut results: Vec<VerifiedLedger> = Vec::new();
     let mut expected: Option<Link> = None;
     for member in trail.members_between(since, None) {
+        if find(&ledgers, member.ledger.name()).is_some_and(|ledger| ledger.is_expired) {
+            expected = None;
+            continue;
+        }
         on_ledger(member.ledger.name());
-        let Examined { result, end, links } = Box::pin(examine(member, &erasures, access)).await?;
+        let Examined { result, end, links } =
+            Box::pin(examine(member, (&erasures, destruction), access)).await?;
         if let (Some(previous), Some(link), Some(links)) = (results.last_mut(), expected.replace(end), links)
         {
             if is_interrupted && member.rotation.is_none() {
@@ -95,7 +103,11 @@ struct Examined {
     links: Option<Vec<Link>>,
 }
 
-async fn examine(member: &Member, erasures: &Erasures, access: &ArchiveAccess) -> Result<Examined, Error> {
+async fn examine(
+    member: &Member,
+    (erasures, destruction): (&Erasures, Destruction),
+    access: &ArchiveAccess,
+) -> Result<Examined, Error> {
     let ledger = &member.ledger;
     let name = ledger.name();
     let dropped = ledger.dropped().await?;
@@ -114,7 +126,8 @@ async fn examine(member: &Member, erasures: &Erasures, access: &ArchiveAccess) -
         problems: Box::pin(thaws(member, dropped.as_deref(), end.size)).await?,
     };
     let Some(dropped) = dropped else {
-        result.pending_erasures = erasures.in_ledger(name).count();
+        result.pending_erasures =
+            destruction.held(erasures, name, member.rotation.as_ref().map(|it| it.time));
         return Ok(Examined { result, end, links: Some(links_in(ledger).await?) });
     };
     result.archive = Some(dropped.location().to_owned());

@@ -4,19 +4,20 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use indicatif::ProgressBar;
-use quorate_admin::backup::{self, Backup, BackupError, LedgerCopy, Progress};
+use quorate_admin::backup::{self, Archives, Backup, BackupError, LedgerCopy, Progress};
 use quorate_archive::Writer;
 use quorate_archive_s3::Location;
 use quorate_client::{BackupReport, Client, MemoryTrust};
 use quorate_context::Context;
 use serde::Serialize;
 
-use super::{destination, follow};
-use crate::args::{Global, RecipientArgs};
+use super::destination::{self, COMPLETE_IT};
+use super::follow;
+use crate::args::{Global, IdentityArgs, RecipientArgs};
 use crate::error::{CliError, Exit};
-use crate::output::Table;
 use crate::output::json::Checkpoint;
-use crate::session::{Session, client_builder, online};
+use crate::output::{Table, text};
+use crate::session::{Session, client_builder, with_archives};
 
 /// Priority of a backup, as `nice` counts.
 const NICE: i32 = 10;
@@ -38,12 +39,16 @@ the earlier backup intact, and the next run resumes where it stopped.
 With --follow, the command updates the backup every 2 seconds until it is stopped, merges small
 files, and waits out outages of the cluster and of the storage.
 
+A dropped ledger stays in the backup until an administrator runs `quorate ledger expire`. Whatever the
+backup lacks of it is copied from its archive. If that fails, the command backs up everything else,
+names the ledger, and exits with code 1.
+
 With recipients, all keys and values are encrypted with age. Every run needs the same recipients,
 and none needs their secret keys. An interrupted encrypted run is repeated instead of resumed.
 
-For S3-compatible storage, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_DEFAULT_REGION. For
-providers other than Amazon, also set AWS_ENDPOINT_URL, and AWS_ALLOW_HTTP=true if that URL uses
-http://.")]
+S3-compatible storage is configured as for the AWS CLI, such as with AWS_PROFILE, or with
+AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. For providers other than Amazon, also set
+AWS_ENDPOINT_URL, and AWS_ALLOW_HTTP=true if that URL uses http://.")]
 pub(super) struct Args {
     /// Destination: a directory or s3://BUCKET/PREFIX that is empty or holds an earlier backup of this cluster
     #[arg(long = "out", alias = "to", value_name = "PLACE")]
@@ -61,6 +66,13 @@ pub(super) struct Args {
     #[arg(long, value_name = "IP:PORT", requires = "follow")]
     listen: Option<SocketAddr>,
 
+    /// Read dropped ledgers from the archives or the backup at this directory or s3://BUCKET/PREFIX, instead of their recorded locations
+    #[arg(long, value_name = "LOCATION")]
+    archive: Option<Location>,
+
+    #[command(flatten)]
+    identities: IdentityArgs,
+
     #[command(flatten)]
     recipients: RecipientArgs,
 }
@@ -77,6 +89,8 @@ struct Document {
     /// Values that were in the backup, and were erased in the cluster since.
     erased: String,
     ledgers: Vec<Ledger>,
+    /// The dropped ledgers that it holds too.
+    dropped: Vec<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -88,20 +102,29 @@ struct Ledger {
 }
 
 pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    let archives = Archives::default().decrypt_with(args.identities.read()?);
+    let archives = args.archive.iter().cloned().fold(archives, Archives::at);
     // At normal priority, because it must keep up when the machine is busy.
     if args.follow {
         let recipients = args.recipients.read()?;
-        return online(global, async |session| follow::run(session, &args.to, recipients, args.listen).await);
+        return with_archives(global, archives, async |session| {
+            follow::run(session, &args.to, recipients, args.listen).await
+        });
     }
     // On the machine of a node, the node's own work goes first. If this is refused, the backup is made anyway.
     rustix::process::nice(NICE).ok();
-    online(global, async |session| create(global, session, args).await)
+    with_archives(global, archives.clone(), async |session| create(global, session, args, archives).await)
 }
 
-async fn create(global: &Global, session: &Session, args: &Args) -> Result<Exit, CliError> {
+async fn create(
+    global: &Global,
+    session: &Session,
+    args: &Args,
+    archives: Archives,
+) -> Result<Exit, CliError> {
     let client = match args.replica {
         None => session.client.clone(),
-        Some(node) => client_of(global, session, node).await?,
+        Some(node) => client_of(global, session, node, archives).await?,
     };
     let recipients = args.recipients.read()?;
     let encrypted = recipients.is_some();
@@ -109,7 +132,7 @@ async fn create(global: &Global, session: &Session, args: &Args) -> Result<Exit,
     let writer = Writer::open_for(storage, client.cluster(), recipients)?;
     let bar = session.output.progress_bar("backing up", 0);
     let epochs = backup::epoch_proofs(&session.client, session.trust.as_ref()).await?;
-    let Backup { published, ledgers, dropped } =
+    let Backup { published, ledgers, dropped, lacking } =
         backup::create(&client, writer, epochs, show_progress(&bar)).await?;
     bar.finish_and_clear();
     destination::report(
@@ -129,12 +152,10 @@ async fn create(global: &Global, session: &Session, args: &Args) -> Result<Exit,
         added: published.added.to_string(),
         erased: published.erased.to_string(),
         ledgers: ledgers.iter().map(ledger).collect(),
+        dropped: dropped.iter().map(ToString::to_string).collect(),
     };
     session.output.result("backup", &document, table)?;
-    if !dropped.is_empty() {
-        let names = dropped.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-        session.output.hint(&format!("dropped ledgers are not in the backup; keep their archives: {names}"));
-    }
+    destination::warn_of(&lacking, session.output);
     session.output.hint("`quorate backup verify` checks all of it; keep a copy elsewhere");
     Ok(Exit::Done)
 }
@@ -156,6 +177,13 @@ impl From<BackupError> for CliError {
             BackupError::DroppedMeanwhile(_) => {
                 return Self::other(format!("{error}: run the command again"));
             }
+            BackupError::Incomplete(_) => return Self::failed(error.to_string(), COMPLETE_IT),
+            BackupError::RestorePending => {
+                return Self::failed(
+                    error.to_string(),
+                    "run `quorate backup reconcile` and `quorate backup accept` first",
+                );
+            }
             BackupError::OtherArchive { .. }
             | BackupError::KeepsErased { .. }
             | BackupError::KeepsTrailErased { .. } => {
@@ -167,7 +195,10 @@ impl From<BackupError> for CliError {
             BackupError::NotDropped(_) => {
                 return Self::unverified(error, "`quorate ledger show` shows its proven state");
             }
-            BackupError::Dropped { .. } => "copy the files of that archive instead".to_owned(),
+            BackupError::Dropped { .. } => {
+                "copy the files of that archive instead, or rebuild it with `quorate backup restore-archives`"
+                    .to_owned()
+            }
             BackupError::Internal(_) => "`quorate ledger list` lists the other ledgers".to_owned(),
             BackupError::Location(_) => {
                 "use a path in UTF-8 of at most 1,024 bytes, or s3://BUCKET/PREFIX without @ or ?".to_owned()
@@ -175,7 +206,10 @@ impl From<BackupError> for CliError {
             BackupError::Untrusts { .. } => {
                 "keep it frozen, so that checks against it still find them".to_owned()
             }
-            BackupError::Policy(_) | BackupError::Name(_) | BackupError::Registry { .. } => {
+            BackupError::Policy(_)
+            | BackupError::Name(_)
+            | BackupError::Registry { .. }
+            | BackupError::DropRecord(_) => {
                 return Self::other(error);
             }
             BackupError::NotFrozen(ref name) => format!("freeze it first: `quorate ledger freeze {name}`"),
@@ -192,7 +226,12 @@ impl From<BackupError> for CliError {
 }
 
 /// A client that reads from one node.
-async fn client_of(global: &Global, session: &Session, node: u64) -> Result<Client, CliError> {
+async fn client_of(
+    global: &Global,
+    session: &Session,
+    node: u64,
+    archives: Archives,
+) -> Result<Client, CliError> {
     let status = session.client.status().await;
     let found = status.iter().find(|(_, status)| status.as_ref().is_ok_and(|status| status.node_id == node));
     let Some((endpoint, _)) = found else {
@@ -202,7 +241,7 @@ async fn client_of(global: &Global, session: &Session, node: u64) -> Result<Clie
         ));
     };
     let settings = Context { endpoints: vec![endpoint.clone()], ..global.settings()? };
-    Ok(client_builder(global, &settings)?.trust(Arc::new(MemoryTrust::new())).build()?)
+    Ok(client_builder(global, &settings)?.trust(Arc::new(MemoryTrust::new())).archives(archives).build()?)
 }
 
 fn table(document: &Document) -> String {
@@ -216,7 +255,11 @@ fn table(document: &Document) -> String {
         erased => format!(", {erased} erased values removed"),
     };
     let (cluster, directory, added) = (&document.cluster, &document.directory, &document.added);
-    format!("{kind} of {cluster} in {directory}: {added} leaves{erased}\n\n{rows}")
+    let dropped = match document.dropped.len() {
+        0 => String::new(),
+        count => format!("and {}\n", text::count(count, "dropped ledger")),
+    };
+    format!("{kind} of {cluster} in {directory}: {added} leaves{erased}\n\n{rows}{dropped}")
 }
 
 #[cfg(test)]
@@ -234,9 +277,10 @@ mod tests {
             added: "3".into(),
             erased: "0".into(),
             ledgers: vec![ledger],
+            dropped: vec!["old".into()],
         };
         let expected = format!(
-            r#"{{"schema": 1,"kind": "backup","directory": "/b","cluster": "a/0a1b2c3d","incremental": true,"added": "3","erased": "0","ledgers": [{{"ledger": "default","added": "3",{CHECKPOINT}}}]}}"#
+            r#"{{"schema": 1,"kind": "backup","directory": "/b","cluster": "a/0a1b2c3d","incremental": true,"added": "3","erased": "0","ledgers": [{{"ledger": "default","added": "3",{CHECKPOINT}}}],"dropped": ["old"]}}"#
         );
         assert_eq!(compact("backup", &document), expected);
     }

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use quorate_admin::backup::Unreached;
 use quorate_archive::{NewDirectory, Storage};
 use quorate_archive_s3::Location;
 use quorate_client::{BackupReport, Error};
@@ -33,4 +34,17 @@ pub(super) async fn report(session: &Session, report: BackupReport) {
 pub(crate) fn discard_on_signal(out: &Path) -> Result<Cleanup, CliError> {
     let out = out.to_owned();
     on_termination(move || NewDirectory::abandon(&out))
+}
+
+/// What to do about a backup that lacks a dropped ledger, or keeps erased values.
+pub(super) const COMPLETE_IT: &str = "run `quorate backup create` where it can read the archive or another backup (--archive, --identity); \
+    if the ledger is no longer needed, run `quorate ledger expire NAME` first";
+
+pub(super) fn warn_of(lacking: &[Unreached], output: Output) {
+    for Unreached { ledger, reason, .. } in lacking {
+        output.warn(&format!("the backup lacks the dropped ledger {ledger}: {reason}"));
+    }
+    if !lacking.is_empty() {
+        output.hint(COMPLETE_IT);
+    }
 }

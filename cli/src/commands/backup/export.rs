@@ -67,7 +67,9 @@ pub(super) fn export(global: &Global, args: &ExportArgs) -> Result<Exit, CliErro
     let (policy, _) = args.embedded.choose(global, &archive.manifest().policy, extend)?;
     let total = leaves(&archive);
     let bar = global.output().progress_bar("exporting", usize::try_from(total).unwrap_or(usize::MAX));
-    archive.verify(&policy, |_| {})?;
+    for gap in archive.verify_contents(&policy, |_| {})?.gaps() {
+        global.output().warn(&format!("the backup is incomplete: {gap}"));
+    }
     let _cleanup = destination::discard_on_signal(&args.out)?;
     archive.export_for(&args.out, recipients.as_ref(), |done| bar.inc(done))?;
     bar.finish_and_clear();

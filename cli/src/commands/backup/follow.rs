@@ -89,6 +89,7 @@ async fn follow(
                 // Only once, because the report is itself a write that the next round copies.
                 if is_first {
                     destination::report(session, BackupReport { added, ..report.clone() }).await;
+                    destination::warn_of(follower.lacking(), output);
                 }
                 backoff.reset();
                 INTERVAL.saturating_sub(started.elapsed())

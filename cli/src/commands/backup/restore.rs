@@ -9,10 +9,10 @@ use quorate_time::clock;
 use serde::Serialize;
 
 use super::destination::discard_on_signal;
-use super::verify::leaves;
 use crate::args::{EmbeddedPolicyArgs, Global, IdentityArgs, NodesArgs};
 use crate::commands::init::{RecoveryFiles, next_steps};
 use crate::error::{CliError, Exit};
+use crate::output::text;
 
 /// Create a new cluster that continues the history in a backup
 #[derive(Debug, clap::Args)]
@@ -85,7 +85,8 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let extend = |policy: &_| archive.policy_over(policy);
     let (policy, origin) = args.embedded.choose(global, &archive.manifest().policy, extend)?;
     let name = args.name.clone().unwrap_or_else(|| archive.manifest().cluster.name().to_owned());
-    let total = usize::try_from(leaves(&archive)).unwrap_or(usize::MAX);
+    let leaves = archive.manifest().ledgers.iter().map(|ledger| ledger.checkpoint().size.get());
+    let total = usize::try_from(leaves.sum::<u64>()).unwrap_or(usize::MAX);
     let bar = global.output().progress_bar("restoring", total);
     let plan = args.nodes.plan(name)?;
     let _cleanup = discard_on_signal(&args.out)?;
@@ -94,7 +95,14 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let restored = restored.map_err(refused)?;
     let document = Continued::of(&args.out, &restored.cluster, &restored.lineage, origin);
     let steps = next_steps(&args.out, &args.nodes, &restored.cluster)?;
-    global.output().result("restored", &document, |document| document.text(&steps))
+    let exit = global.output().result("restored", &document, |document| document.text(&steps))?;
+    if !archive.manifest().dropped.is_empty() {
+        global.output().hint(&format!(
+            "the backup also holds {}; if their archives are lost, run `quorate backup restore-archives` afterwards",
+            text::count(archive.manifest().dropped.len(), "dropped ledger")
+        ));
+    }
+    Ok(exit)
 }
 
 /// Why no cluster was made, with its exit code.

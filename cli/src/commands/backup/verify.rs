@@ -1,9 +1,10 @@
 //! `quorate backup verify`: checks an archive, offline.
 
-use quorate_archive::{Archive, VerifiedLedger};
+use quorate_archive::{Archive, ArchiveError, VerifiedLedger};
 use quorate_archive_s3::Location;
 use serde::Serialize;
 
+use super::destination::COMPLETE_IT;
 use crate::args::{EmbeddedPolicyArgs, Global, IdentityArgs};
 use crate::error::{CliError, Exit};
 use crate::output::json::Checkpoint;
@@ -14,7 +15,9 @@ use crate::output::{Table, time};
 #[command(after_help = "\
 Recomputes the file digests, the log roots from the leaves, the state roots from the operations, and
 the digests of the values, and checks them against the cosigned checkpoints, whose signers must
-satisfy your policy. Exits with code 10 if verification fails, or 1 if the location holds no backup.
+satisfy your policy. The backup must also hold every dropped ledger that has not expired, and no
+value whose erasure it records. Exits with code 10 if verification fails, or 1 if the location holds
+no backup.
 
   quorate backup verify /backup/prod --policy default.policy")]
 pub(super) struct Args {
@@ -41,6 +44,8 @@ struct Document {
     unfinished: bool,
     leaves: String,
     ledgers: Vec<Ledger>,
+    /// What a backup of a cluster without signed writes lacks, or keeps although it was erased.
+    gaps: Vec<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -64,8 +69,12 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let (policy, origin) = args.embedded.choose(global, &archive.manifest().policy, extend)?;
     let (output, leaves) = (global.output(), leaves(&archive));
     let bar = output.progress_bar("verifying", usize::try_from(leaves).unwrap_or(usize::MAX));
-    let verified = archive.verify(&policy, |done| bar.inc(done))?;
+    let verified = archive.verify(&policy, |done| bar.inc(done));
     bar.finish_and_clear();
+    let verified = verified.map_err(|error| match error {
+        ArchiveError::Incomplete { .. } => CliError::unverified(error, COMPLETE_IT),
+        error => error.into(),
+    })?;
     let ledger = |ledger: &VerifiedLedger| Ledger {
         ledger: ledger.name().to_string(),
         checkpoint: Checkpoint::of(ledger.certified()),
@@ -84,6 +93,7 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         unfinished: archive.is_unfinished(),
         leaves: leaves.to_string(),
         ledgers: verified.ledgers().iter().map(ledger).collect(),
+        gaps: verified.gaps().iter().map(ToString::to_string).collect(),
     };
     output.result("backup_verified", &document, table)?;
     if document.unfinished {
@@ -96,7 +106,7 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
 
 /// Leaves of all ledgers.
 pub(super) fn leaves(archive: &Archive) -> u64 {
-    archive.manifest().ledgers.iter().map(|ledger| ledger.checkpoint().size.get()).sum()
+    archive.manifest().all_ledgers().map(|ledger| ledger.checkpoint().size.get()).sum()
 }
 
 fn table(document: &Document) -> String {
@@ -111,8 +121,9 @@ fn table(document: &Document) -> String {
             &ledger.state_root,
         ]);
     }
+    let gaps: String = document.gaps.iter().map(|gap| format!("\nincomplete: {gap}")).collect();
     format!(
-        "verified: {} holds {} leaves of {}; every root follows from them\n\n{rows}",
+        "verified: {} holds {} leaves of {}; every root follows from them{gaps}\n\n{rows}",
         document.directory, document.leaves, document.cluster
     )
 }
@@ -142,9 +153,10 @@ mod tests {
             unfinished: false,
             leaves: "26".into(),
             ledgers: vec![ledger],
+            gaps: Vec::new(),
         };
         let expected = format!(
-            r#"{{"schema": 1,"kind": "backup_verified","directory": "/b","cluster": "a/0a1b2c3d","policy": "given","policy_fingerprint": "ef","unfinished": false,"leaves": "26","ledgers": [{{"ledger": "default",{CHECKPOINT},"state_root": "cd","time": "t","transactions": "12","keys": "7","erased": "0","bytes": "900"}}]}}"#
+            r#"{{"schema": 1,"kind": "backup_verified","directory": "/b","cluster": "a/0a1b2c3d","policy": "given","policy_fingerprint": "ef","unfinished": false,"leaves": "26","ledgers": [{{"ledger": "default",{CHECKPOINT},"state_root": "cd","time": "t","transactions": "12","keys": "7","erased": "0","bytes": "900"}}],"gaps": []}}"#
         );
         assert_eq!(compact("backup_verified", &document), expected);
     }

@@ -62,7 +62,7 @@ impl Erasure<'_> {
             source: Box::new(error.into()),
         })?;
         self.report(Some(&archives))?;
-        if self.plan.values().any(|(ledger, _)| !rotated.iter().any(|rotated| rotated == ledger)) {
+        if self.plan.count() > 0 && archives.on_nodes.is_empty() {
             output.hint(
                 "the nodes are now destroying them: `quorate status` shows which still hold erased values",
             );

@@ -90,7 +90,7 @@ impl Document {
             format!("ledger {ledger}: the archive at {archive} was NOT changed, and may still hold erased values: {reason}")
         });
         let on_nodes = self.on_nodes.iter().map(|OnNodes { ledger, .. }| {
-            format!("ledger {ledger}: the nodes hold its erased values until `quorate trail maintain` archives and drops it")
+            format!("ledger {ledger}: the nodes hold values that were erased before the cluster had signed writes; erase them again after `quorate hardening enable`, or let `quorate trail maintain` archive and drop the ledger")
         });
         rewritten.chain(unchanged).chain(on_nodes).map(|line| format!("{}\n", text::line(&line))).collect()
     }

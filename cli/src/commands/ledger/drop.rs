@@ -44,9 +44,7 @@ struct Document {
 pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let name = &args.name;
     if !args.dry_run {
-        let consequence = format!(
-            "dropping deletes ledger {name} from the nodes and from the next backup, and cannot be undone"
-        );
+        let consequence = format!("dropping deletes ledger {name} from the nodes, and cannot be undone");
         confirm(args.i_understand.as_deref(), name, &format!("{consequence}.\nType its name"), &consequence)?;
     }
     online(global, async |session| {

@@ -1,5 +1,7 @@
 //! `quorate trail verify`.
 
+use std::collections::HashSet;
+
 use quorate_admin::retention::ArchiveAccess;
 use quorate_admin::trail::{self, Problem, VerifiedLedger};
 use quorate_archive_s3::Location;
@@ -32,7 +34,7 @@ pub(super) struct Args {
 struct Document {
     trail: String,
     verified: bool,
-    /// The ledgers that `--since` excludes.
+    /// The ledgers that have expired, or that `--since` excludes.
     skipped: Vec<String>,
     ledgers: Vec<Ledger>,
 }
@@ -68,7 +70,9 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         spinner.finish_and_clear();
         let results = results?;
         let problems = || results.iter().flat_map(|ledger| &ledger.problems);
-        let (skipped, examined) = trail.members().split_at(trail.members().len() - results.len());
+        let names: HashSet<_> = results.iter().map(|result| result.name.as_str()).collect();
+        let (examined, skipped): (Vec<_>, Vec<_>) =
+            trail.members().iter().partition(|member| names.contains(member.ledger.name()));
         let document = Document {
             trail: args.name.clone(),
             verified: problems().next().is_none(),
@@ -144,8 +148,11 @@ fn table(Document { trail, verified, skipped, ledgers }: &Document) -> String {
         let failed = ledgers.iter().filter(|ledger| !ledger.problems.is_empty()).count();
         format!("not verified: {failed} of {count} ledgers of the trail {trail}\n")
     });
-    lines.extend(
-        skipped.last().map(|last| format!("--since skipped the ledgers up to and including {last}\n")),
-    );
+    lines.extend(skipped.last().map(|last| {
+        format!(
+            "skipped as expired or before --since: {} of its ledgers, the last being {last}\n",
+            skipped.len()
+        )
+    }));
     lines
 }
