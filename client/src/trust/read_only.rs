@@ -42,6 +42,10 @@ impl ReadOnlyTrust {
 }
 
 impl TrustStore for ReadOnlyTrust {
+    fn is_instant(&self) -> bool {
+        self.files.as_ref().is_none_or(|files| files.is_instant())
+    }
+
     fn load(&self, origin: &str) -> Result<Option<SignedNote>, TrustError> {
         let _no_fork = delay_forks();
         self.newest(origin, self.memory.load(origin)?)
