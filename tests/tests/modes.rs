@@ -52,7 +52,10 @@ quorate sigstore rotate-log --log log --out sigstore
 quorate audit key --dir audit --name auditor.example/one
 quorate audit --dir audit --once
 quorate bench sweep --over-clients 1 --chart chart.svg put --duration 200ms
+quorate ledger create old && quorate ledger freeze old && quorate ledger archive old --out old
+quorate ledger drop old --archive old --i-understand old
 quorate backup create --out backup
+quorate backup restore-archives backup --out rebuilt && test -d rebuilt/old
 chmod 755 backup/ledgers; quorate backup create --out backup; test "$(stat -c %a backup/ledgers)" = 750
 quorate backup export backup --out export
 quorate backup import export --out imported
