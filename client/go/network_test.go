@@ -77,7 +77,8 @@ func TestWhichFailuresMoveReads(t *testing.T) {
 		}
 		return invoke(ctx, method, request, reply, conn, opts...)
 	}
-	ledger := connect(t, c, quorate.WithDialOptions(grpc.WithUnaryInterceptor(fail))).Ledger(direct.Name())
+	// The check for a rotation would call the interceptor concurrently.
+	ledger := connect(t, c, quorate.WithDialOptions(grpc.WithUnaryInterceptor(fail))).Ledger(direct.Name()).SingleLedger()
 	isServedByFirst := func() bool {
 		must(ledger.Get(t.Context(), "k")).or(t)
 		return served == first
