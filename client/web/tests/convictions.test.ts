@@ -106,7 +106,8 @@ test('invalid evidence and a disagreement convict no node, and hide no valid evi
     const storage = newStorage()
     network.evidence = [evidence]
     assert.equal((await get({ storage })).checkpoint.cosigners.length, 2)
-    assert.equal(storage.items.size, 1, evidence)
+    const stored = new Set(Array.from(storage.items.keys(), (name) => name.split(' ')[1]))
+    assert.deepEqual(stored, new Set(['checkpoint']), evidence)
   }
   network.evidence = ['not JSON', disagreement, fork]
   await assert.rejects(get(), NOT_COUNTED)
