@@ -13,6 +13,8 @@ use crate::observer::Notice;
 const MAX_BYTES: usize = 1 << 20;
 /// ...or this many writes, not counting seals.
 const MAX_WRITES: usize = 1_000;
+/// A withdrawal does not copy a longer record. Otherwise, a builder could block it with a record that leaves no room for the status.
+const MAX_COPIED_BYTES: usize = 512 << 10;
 
 /// Computes a value for the key of an artifact, given the current record if there is one.
 pub(super) type Encode<'a> = &'a (dyn Fn(&Artifact, Option<Record>) -> Vec<u8> + Sync);
@@ -118,7 +120,9 @@ impl Change<'_> {
                 draft.replacements.insert(Slot::Record(artifact.sha256));
             }
             let resets: BTreeSet<Slot> = plan.resets().clone();
-            plan.put(artifact, encode(artifact, plan.record(artifact).cloned()), retrust);
+            let is_copied =
+                |it: &&Record| status == Status::Trusted || it.to_bytes().len() <= MAX_COPIED_BYTES;
+            plan.put(artifact, encode(artifact, plan.record(artifact).filter(is_copied).cloned()), retrust);
             draft.lifts.extend(plan.resets().difference(&resets).map(|slot| (*slot, artifact.name.clone())));
             recorded.push((artifact, before.withdrawal));
         }

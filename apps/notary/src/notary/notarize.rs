@@ -134,7 +134,8 @@ impl Notary {
         self.write(artifacts.into(), Operation { idempotency_key, ..change.into() }).await
     }
 
-    /// Records that artifacts must not be used, whether or not they were notarized. Existing names and metadata are kept.
+    /// Records that artifacts must not be used, whether or not they were notarized. The name and metadata of a record
+    /// of up to 512 KiB are kept.
     ///
     /// Each identity of a component gets a record, because another SBOM may give only one of them.
     ///

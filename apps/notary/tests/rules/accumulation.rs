@@ -88,6 +88,29 @@ async fn a_full_or_damaged_alias_entry_does_not_block_an_untrust() {
 }
 
 #[tokio::test]
+async fn a_record_of_the_largest_size_does_not_block_an_untrust() {
+    const LARGEST: usize = 4 << 20;
+    for (field, start) in [("note", ""), ("purl", "pkg:npm/left@1.0.0-")] {
+        let fixture = Fixture::new().await;
+        builder(&fixture).await;
+        fixture.write("large", "large");
+        fixture.write("other", "other");
+        let key = fixture.key("large").await;
+        let record = |padding: usize| {
+            let metadata = json!({field: format!("{start}{}", "x".repeat(padding))});
+            json!({"Name": "large", "Kind": "file", "Size": 5, "Hash": key, "Metadata": metadata}).to_string()
+        };
+        let thief = fixture.cluster.ledger_as("ci").await;
+        thief.commit(Transaction::new().put(key.clone(), record(LARGEST - record(0).len()))).await.unwrap();
+        assert_eq!(fixture.verdicts("large").await, [Verdict::Trusted]);
+
+        let security = Notary::new(fixture.cluster.ledger_as("security").await);
+        security.untrust(&fixture.hash("other large").await, &Claim::default()).await.unwrap();
+        assert_eq!(fixture.verdicts("other large").await, [Verdict::Untrusted; 2], "{field}");
+    }
+}
+
+#[tokio::test]
 async fn a_retraction_repairs_the_values_that_earlier_releases_read() {
     let fixture = Fixture::new().await;
     let ci = builder(&fixture).await;
