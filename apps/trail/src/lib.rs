@@ -28,4 +28,4 @@ pub use handover::{Carried, CarriedPosition, MAX_POSITION_BYTES, complete_rotati
 pub use link::Link;
 pub use quorate_client::Rotation;
 pub use route::Route;
-pub use trail::{Member, Trail, rotation_of};
+pub use trail::{Member, Trail};

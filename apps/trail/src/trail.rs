@@ -82,7 +82,7 @@ impl Trail {
         let (trail, first) = names::split(self.current().name());
         let ledgers = (first..first + count).filter_map(|number| names::member(trail, number).ok());
         let reads = ledgers.map(|ledger| async {
-            let rotation = rotation_of(self.client(), &ledger).await?;
+            let rotation = self.client().rotation_of(&ledger).await?;
             Ok::<_, Error>((ledger, rotation))
         });
         Ok(try_join_all(reads).await?.into_iter().collect())
@@ -142,14 +142,6 @@ impl Trail {
         if !self.is_single || names::check(first).is_err() || self.client().is_offline() {
             return Ok(self.is_rotated());
         }
-        Ok(rotation_of(self.client(), first).await?.is_some())
+        Ok(self.client().rotation_of(first).await?.is_some())
     }
-}
-
-/// Proves whether one ledger was rotated.
-///
-/// # Errors
-/// As [`Trail::open`].
-pub async fn rotation_of(client: &Client, ledger: &str) -> Result<Option<Rotation>, Error> {
-    client.rotation_of(ledger).await
 }

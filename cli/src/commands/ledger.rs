@@ -2,7 +2,7 @@
 
 use clap::Subcommand;
 use quorate_client::{Error, LedgerInfo};
-use quorate_trail::{names, rotation_of};
+use quorate_trail::names;
 use serde::Serialize;
 
 use crate::args::{Global, IfNotExists};
@@ -260,7 +260,7 @@ async fn existing(session: &Session, name: &str) -> Result<LedgerInfo, CliError>
 
 /// Readers of a trail have moved past a rotated ledger, and would miss what is written there.
 async fn refuse_rotated(session: &Session, name: &str) -> Result<(), CliError> {
-    let Some(rotation) = Box::pin(rotation_of(&session.client, name)).await? else { return Ok(()) };
+    let Some(rotation) = Box::pin(session.client.rotation_of(name)).await? else { return Ok(()) };
     let (trail, _) = names::split(name);
     Err(CliError::failed(
         format!(

@@ -7,7 +7,7 @@ use clap::Subcommand;
 use quorate_client::{Hash, Policy};
 use quorate_context::policy_files;
 use quorate_core::policy::PolicyFileError;
-use quorate_trail::{names, rotation_of};
+use quorate_trail::names;
 use serde::Serialize;
 
 use crate::args::{Global, IfNotExists};
@@ -160,7 +160,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
                 Some(existing) if !may_be_trail => export(existing),
                 existing => online(global, async |session| {
                     let is_trail =
-                        *trail || (may_be_trail && rotation_of(&session.client, ledger).await?.is_some());
+                        *trail || (may_be_trail && session.client.rotation_of(ledger).await?.is_some());
                     if let Some(existing) = existing.filter(|_| !is_trail) {
                         return export(existing);
                     }

@@ -6,7 +6,7 @@ use quorate_archive::TrailErasure;
 use quorate_client::{Client, Error, LogIndex, TreeSize};
 use quorate_core::name::LedgerName;
 use quorate_core::trail::StandIn;
-use quorate_trail::{Erasures, Trail, names, rotation_of};
+use quorate_trail::{Erasures, Trail, names};
 
 use super::copy::LedgerCopy;
 
@@ -54,7 +54,7 @@ impl Trails {
     ) -> Result<&[TrailErasure], Error> {
         let Some(erasures) = self.by_ledger.get(ledger.as_str()) else { return Ok(&[]) };
         if !self.rotations.contains_key(ledger)
-            && let Some(rotation) = Box::pin(rotation_of(client, ledger.as_str())).await?
+            && let Some(rotation) = Box::pin(client.rotation_of(ledger.as_str())).await?
         {
             self.rotations.insert(ledger.clone(), rotation.index);
         }

@@ -3,7 +3,7 @@
 use quorate_archive::{ArchiveError, Export, Identities, Recipients, Removal};
 use quorate_archive_s3::Location;
 use quorate_client::DroppedLedger;
-use quorate_trail::{Erasures, Trail, rotation_of};
+use quorate_trail::{Erasures, Trail};
 
 use super::error::RetentionError;
 use super::on_nodes::Destruction;
@@ -131,7 +131,7 @@ pub async fn apply_erasures_in(
             continue;
         }
         let Some(dropped) = trail.client().ledger(&ledger).dropped().await? else {
-            let rotated = Box::pin(rotation_of(trail.client(), &ledger)).await?.map(|rotation| rotation.time);
+            let rotated = Box::pin(trail.client().rotation_of(&ledger)).await?.map(|rotation| rotation.time);
             let values = destruction.held(&erasures, &ledger, rotated);
             result.on_nodes.extend((values > 0).then_some(HeldOnNodes { ledger, values }));
             continue;
