@@ -145,9 +145,7 @@ impl Batch {
                 database.run_each(&statement, rows).await?;
             }
         }
-        for document in &self.documents {
-            documents::refresh(database, index, document).await?;
-        }
+        documents::refresh(database, index, &self.documents).await?;
         index.finish(database, inventory.size()).await?;
         inventory.needs_purge |= !self.erased.by_key.is_empty() || !self.erased.by_key_bytes.is_empty();
         inventory.write(database, Some(ledger)).await?;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use quorate_client::TreeSize;
 use quorate_keys::registry::{ATTESTATION_DOCUMENT, SBOM};
-use quorate_notary::{Artifact, Identity, Package, Sbom, StoredFile};
+use quorate_notary::{Artifact, Identity, Package, Sbom, SbomError, StoredFile};
 use sha2::{Digest as _, Sha256};
 
 use crate::cell::Cell;
@@ -16,16 +16,15 @@ use crate::error::Error;
 use crate::index::{self, Indexed, Writer};
 use crate::rows::Row;
 use crate::schema::{DOCUMENTS, SBOM_COMPONENTS};
+use crate::scope::Scope;
 
 const PREFIXES: [&str; 2] = [SBOM.prefix(), ATTESTATION_DOCUMENT.prefix()];
 const IS_CURRENT_PART: &str = "key = $1 AND superseded_at IS NULL AND salt IS NOT NULL";
 
-/// The rows of one document.
-pub(crate) struct Derived {
-    pub(crate) document: Row,
-    pub(crate) components: Vec<Row>,
-    /// `None` if the document is not intact.
-    pub(crate) indexed: Option<Indexed>,
+/// A document as the current values of its keys have it.
+pub(crate) struct Document<'a> {
+    name: &'a str,
+    intact: Option<(Result<Sbom, SbomError>, Vec<u8>)>,
 }
 
 /// The document of which a key is a part.
@@ -60,61 +59,76 @@ pub(crate) async fn names(database: &mut Database) -> Result<BTreeSet<String>, E
     Ok(names)
 }
 
-/// Replaces the rows of a document. Must be called in a transaction.
+/// Replaces the rows of these documents. Must be called in a transaction.
 pub(crate) async fn refresh(
     database: &mut Database,
     index: &mut Writer,
-    document: &str,
+    documents: &BTreeSet<String>,
 ) -> Result<(), Error> {
-    let derived = derive(database, document).await?;
+    // A copy of only the artifacts has such rows too if an earlier release wrote it, and an erasure must reach them.
+    let names: Vec<_> = documents.iter().map(|document| vec![Cell::text(document)]).collect();
     for table in [&DOCUMENTS, &SBOM_COMPONENTS] {
-        let statement = format!("DELETE FROM {} WHERE document = $1", table.name);
-        database.run_each(&statement, &[vec![Cell::text(document)]]).await?;
+        database.run_each(&format!("DELETE FROM {} WHERE document = $1", table.name), &names).await?;
     }
-    database.insert(&DOCUMENTS, &[derived.document]).await?;
-    database.insert(&SBOM_COMPONENTS, &derived.components).await?;
-    index.replace(database, document, derived.indexed).await
+    let scope = Scope::read(database, Scope::Artifacts).await?;
+    for name in documents {
+        let document = Document::read(database, name).await?;
+        // Only SQL reads these tables. They have a row for each use of a component, which would be most of the work of a search.
+        if scope == Scope::Everything {
+            let (row, components) = document.rows();
+            database.insert(&DOCUMENTS, &[row]).await?;
+            database.insert(&SBOM_COMPONENTS, &components).await?;
+        }
+        index.replace(database, name, document.indexed()).await?;
+    }
+    Ok(())
 }
 
 /// Builds the index again from the documents in the copy. Must be called in a transaction.
 pub(crate) async fn rebuild_index(database: &mut Database, size: TreeSize) -> Result<(), Error> {
     index::reset(database).await?;
     let mut writer = Writer::default();
-    for document in names(database).await? {
-        let indexed = derive(database, &document).await?.indexed;
-        writer.replace(database, &document, indexed).await?;
+    for name in names(database).await? {
+        let indexed = Document::read(database, &name).await?.indexed();
+        writer.replace(database, &name, indexed).await?;
     }
     writer.finish(database, size).await
 }
 
-pub(crate) async fn derive(database: &mut Database, document: &str) -> Result<Derived, Error> {
-    let bytes = assemble(database, document).await?;
-    // Most attestations are not SBOMs.
-    let parsed = bytes.as_deref().map(Sbom::parse);
-    let sbom = parsed.as_ref().and_then(|parsed| parsed.as_ref().ok());
-    // The format of `sbom_components` has no rows for source packages and other URLs that are inferred.
-    let has_other_urls = |it: &Artifact| {
-        it.aliases.iter().filter(|it| matches!(it, Identity::Package(_))).count()
-            > usize::from(it.name.starts_with("pkg:"))
-    };
-    let may_have_sources = sbom.is_some_and(|sbom| sbom.components.iter().any(has_other_urls));
-    let binaries =
-        bytes.as_deref().filter(|_| may_have_sources).and_then(|it| Sbom::parse_without_sources(it).ok());
-    let sbom = binaries.as_ref().or(sbom);
-    let format = sbom.map(|sbom| Cell::text(sbom.format));
-    let components = sbom.iter().flat_map(|sbom| &sbom.components).flat_map(component_cells).enumerate();
-    let row = |(position, cells): (usize, [Cell; 5])| {
-        [Cell::text(document), Cell::number(position)].into_iter().chain(cells).collect()
-    };
-    let components = components.map(row).collect();
-    let index = |(bytes, parsed): (&[u8], _)| {
-        Some(Indexed::new(document, &stored_file(document, bytes.len())?, bytes, parsed))
-    };
-    Ok(Derived {
-        components,
-        indexed: bytes.as_deref().zip(parsed).and_then(index),
-        document: vec![Cell::text(document), Cell::Integer(bytes.is_some().into()), format.into()],
-    })
+impl<'a> Document<'a> {
+    pub(crate) async fn read(database: &mut Database, name: &'a str) -> Result<Self, Error> {
+        let bytes = assemble(database, name).await?;
+        Ok(Self { name, intact: bytes.map(|bytes| (Sbom::parse(&bytes), bytes)) })
+    }
+
+    /// Its row of `documents`, and its rows of `sbom_components`.
+    pub(crate) fn rows(&self) -> (Row, Vec<Row>) {
+        // Most attestations are not SBOMs.
+        let parsed = self.intact.as_ref().and_then(|(sbom, bytes)| Some((sbom.as_ref().ok()?, bytes)));
+        // The format of `sbom_components` has no rows for source packages and other URLs that are inferred.
+        let has_other_urls = |it: &Artifact| {
+            it.aliases.iter().filter(|it| matches!(it, Identity::Package(_))).count()
+                > usize::from(it.name.starts_with("pkg:"))
+        };
+        let binaries = parsed
+            .filter(|(sbom, _)| sbom.components.iter().any(has_other_urls))
+            .and_then(|(_, bytes)| Sbom::parse_without_sources(bytes).ok());
+        let sbom = binaries.as_ref().or(parsed.map(|(sbom, _)| sbom));
+        let format = sbom.map(|sbom| Cell::text(sbom.format));
+        let components = sbom.iter().flat_map(|sbom| &sbom.components).flat_map(component_cells).enumerate();
+        let row = |(position, cells): (usize, [Cell; 5])| {
+            [Cell::text(self.name), Cell::number(position)].into_iter().chain(cells).collect()
+        };
+        let document =
+            vec![Cell::text(self.name), Cell::Integer(self.intact.is_some().into()), format.into()];
+        (document, components.map(row).collect())
+    }
+
+    /// Returns `None` if it is not intact.
+    pub(crate) fn indexed(self) -> Option<Indexed> {
+        let (sbom, bytes) = self.intact?;
+        Some(Indexed::new(self.name, &stored_file(self.name, bytes.len())?, &bytes, sbom))
+    }
 }
 
 /// Returns `None` unless one ledger has every part unchanged.

@@ -18,7 +18,8 @@ const MARKER: &str = "copy_of_artifacts_only";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Scope {
     Everything,
-    /// The operations on the keys that verdicts read, the leaves of their transactions, and the commit leaves.
+    /// The operations on the keys that verdicts read, the leaves of their transactions, and the commit leaves. The tables
+    /// `documents` and `sbom_components` stay empty.
     Artifacts,
 }
 

@@ -59,9 +59,7 @@ pub(crate) async fn apply(
     database.begin_write().await?;
     database.run_each(&statement, &changes).await?;
     let mut index = Writer::default();
-    for document in &documents {
-        documents::refresh(database, &mut index, document).await?;
-    }
+    documents::refresh(database, &mut index, &documents).await?;
     index.finish(database, inventory.size()).await?;
     inventory.needs_purge = true;
     inventory.write(database, None).await?;

@@ -25,6 +25,7 @@ use quorate_trail::Erasures;
 
 use crate::cell::Cell;
 use crate::database::Database;
+use crate::documents::{self, Document};
 use crate::error::Error;
 use crate::index::{self, Audit};
 use crate::mirror::Mirror;
@@ -32,7 +33,7 @@ use crate::rows::{self, Row, Transaction};
 use crate::schema::{DOCUMENTS, Format, LOG, OPERATIONS, SBOM_COMPONENTS, Table};
 use crate::source::{Coverage, Source};
 use crate::status::{Inventory, Status};
-use crate::{continuity, documents, migration, stand_ins};
+use crate::{continuity, migration, stand_ins};
 
 /// A copy that passed verification.
 #[derive(Debug, Clone)]
@@ -457,15 +458,17 @@ async fn check_documents(database: &mut Database, size: TreeSize) -> Result<(), 
     let mut audit = index::is_current(database, size).await?.then(Audit::default);
     let mut components = 0;
     for name in &names {
-        let derived = documents::derive(database, name).await?;
-        components += derived.components.len();
-        if let Some((audit, indexed)) = audit.as_mut().zip(derived.indexed) {
+        let document = Document::read(database, name).await?;
+        let (row, listed) = document.rows();
+        components += listed.len();
+        if let Some(audit) = &mut audit
+            && let Some(indexed) = document.indexed()
+        {
             audit.add(database, indexed).await?;
         }
-        for (table, order, expected) in [
-            (&DOCUMENTS, "document", vec![derived.document]),
-            (&SBOM_COMPONENTS, "position", derived.components),
-        ] {
+        for (table, order, expected) in
+            [(&DOCUMENTS, "document", vec![row]), (&SBOM_COMPONENTS, "position", listed)]
+        {
             let query = format!(
                 "SELECT {} FROM {} WHERE document = $1 ORDER BY {order}",
                 table.column_list(),

@@ -174,6 +174,10 @@ async fn an_erasure_removes_only_the_components_that_no_other_sbom_lists() {
     sample.build("two", Some(sbom(&["pkg:npm/shared@1.0.0"]))).await;
     assert_eq!(names(&sample.impact(&["pkg:npm/shared"]).await), "one two");
     sample.snapshot("copy.db").await;
+    // An earlier release filled this table in both copies.
+    let copy = format!("ATTACH '{}' AS whole", sample.path("copy.db").display());
+    let fill = format!("{copy}; INSERT INTO main.sbom_components SELECT * FROM whole.sbom_components");
+    Connection::open(sample.path("artifacts.db")).unwrap().execute_batch(&fill).unwrap();
     let part = format!("sbom/{}/0", sha256(&[erased.to_string().as_bytes()]));
     sample.commit(Transaction::new().erase(part, Revision::FIRST)).await;
     let impact = sample.impact(&["pkg:npm/shared"]).await;

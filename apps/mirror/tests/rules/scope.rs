@@ -2,7 +2,9 @@
 
 use quorate_client::Transaction;
 use quorate_mirror::{Mirror, Target};
+use rusqlite::Connection;
 
+use crate::impact::{names, sbom};
 use crate::sample::Sample;
 
 #[tokio::test]
@@ -21,4 +23,18 @@ async fn only_a_copy_for_sql_stores_the_keys_and_values_of_users() {
     }
     let refusal = Mirror::open(&Target::Sqlite(sample.path("artifacts.db"))).await.err().unwrap();
     assert!(refusal.to_string().contains("only the records of artifacts"), "{refusal}");
+}
+
+#[tokio::test]
+async fn a_search_stores_a_shared_component_once() {
+    let sample = Sample::empty().await;
+    for name in ["a", "b", "c"] {
+        sample.build(name, Some(sbom(&["pkg:npm/shared@1.0.0", &format!("pkg:npm/{name}@1.0.0")]))).await;
+    }
+    assert_eq!(names(&sample.impact(&["pkg:npm/shared"]).await), "a b c");
+    sample.snapshot("copy.db").await;
+    let query = "SELECT (SELECT count(*) FROM sbom_identities) + (SELECT count(*) FROM sbom_components)";
+    let rows =
+        |file| Connection::open(sample.path(file)).unwrap().query_row(query, [], |row| row.get::<_, i64>(0));
+    assert_eq!(["artifacts.db", "copy.db"].map(|file| rows(file).unwrap()), [4, 4 + 6]);
 }
