@@ -95,6 +95,7 @@ help-all:
 	@echo '  make backup-figures  Measure the lag of a continuous backup under 1,000 writes a second'
 	@echo '  make advisory-figures  Measure the import of 250,000 advisories, and the check of an SBOM beside osv-scanner'
 	@echo '  make impact-figures  Measure an impact query over 10,000 SBOMs, with and without 250,000 advisories'
+	@echo '  make growth-figures  Measure how the cost of gates, listings and other jobs grows with a ledger (needs root)'
 	@echo '  make version-references  Compare the order of versions with dpkg, rpm and published test data (CONTRIBUTING.md)'
 	@echo '  make sick-nodes      Measure how one degraded node affects the cluster (needs root; docs/reliability.md)'
 
@@ -482,7 +483,7 @@ drills: build build-all
 
 # Measuring
 
-.PHONY: bench compare compare-rekor compare-go gate-figures event-figures curves scale audit-figures archive-figures backup-figures advisory-figures impact-figures sick-nodes
+.PHONY: bench compare compare-rekor compare-go gate-figures event-figures curves scale audit-figures archive-figures backup-figures advisory-figures impact-figures growth-figures sick-nodes
 bench: setup
 	cargo bench --locked -p quorate-core -p quorate-ledger --benches
 
@@ -526,6 +527,9 @@ advisory-figures: build
 
 impact-figures: build
 	tests/compare/impact --quorate $(QUORATE)
+
+growth-figures: setup-tests build
+	tests/compare/growth --quorate $(QUORATE)
 
 # OSV_SCALIBR and VERS_SPEC name checkouts of google/osv-scalibr and package-url/vers-spec.
 .PHONY: version-references

@@ -152,15 +152,21 @@ class Quorate(Party):
 
     def metric(self, name: str) -> float:
         """Its sum over all nodes."""
+        return self.sum_of_series(re.escape(name))
+
+    def sum_of_series(self, pattern: str) -> float:
         def by(address: str) -> list[str]:
             with urllib.request.urlopen(f"{address}/metrics", timeout=60) as answer:
-                return re.findall(rf"^{re.escape(name)} (\S+)", answer.read().decode(), re.MULTILINE)
+                return re.findall(rf"^{pattern} (\S+)", answer.read().decode(), re.MULTILINE)
 
         return sum(float(count) for address in self.http.values() for count in by(address))
 
     def calls(self, method: str, figure: str = "count") -> float:
         """How many calls of an RPC method the nodes have served, or with `sum`, in how many seconds."""
         return self.metric(f'quorate_call_seconds_{figure}{{call="{method}"}}')
+
+    def all_calls(self) -> int:
+        return int(self.sum_of_series(r"quorate_calls_total\{.*\}"))
 
     def proposed(self) -> float:
         """How many transactions have been put into blocks. `quorate bench` does not count those that end after its time."""

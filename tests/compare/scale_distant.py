@@ -2,11 +2,12 @@
 
 import argparse
 import concurrent.futures
+import contextlib
 import functools
 import itertools
 import pathlib
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 import distance
 from etcd import Etcd
@@ -18,6 +19,8 @@ from scale_table import Results
 
 WAITS = ("committed", "certified")
 GET = ["verified-get", "--keys", "1000"]
+# A rate has stopped rising when twice the clients raise it by less than this factor.
+RISING = 1.05
 
 
 def reconnect(party: Quorate | Etcd) -> None:
@@ -51,11 +54,17 @@ def distant_latencies(options: argparse.Namespace, network: distance.Network, pa
                        f"p99 {run['p99_us'] / 1e6 / round_trip_s:.2f}")
 
 
-def distant(options: argparse.Namespace, folder: pathlib.Path, results: Results) -> None:
+@contextlib.contextmanager
+def distant_parties(options: argparse.Namespace, folder: pathlib.Path) -> Iterator[tuple[distance.Network, Quorate, Etcd]]:
     with (distance.delayed(options.round_trip_ms / 1000) as network, Quorate(options.quorate, folder / "quorate") as ours,
           Etcd(options.etcd, folder / "etcd", options.etcd_load) as theirs, network.distant([*ours.peer_ports, *theirs.peer_ports])):
         reconnect(ours)
         reconnect(theirs)
+        yield network, ours, theirs
+
+
+def distant(options: argparse.Namespace, folder: pathlib.Path, results: Results) -> None:
+    with distant_parties(options, folder) as (network, ours, theirs):
         ours.load(GET, 1, warm_up="0s")
         distant_latencies(options, network, ours, results)
 
@@ -69,6 +78,41 @@ def distant(options: argparse.Namespace, folder: pathlib.Path, results: Results)
     results.ratio("distant_writes", THROUGHPUT, *runs)
     for name, run in zip(("certified writes", "etcd's puts"), map(medians, runs), strict=True):
         results.detail(f"{clients:,} clients next to the leader: {name}", f"{rate(run)}; the delay used {run['delay_cores']:.0%} of a core")
+
+
+def climb(options: argparse.Namespace, network: distance.Network, party: Quorate | Etcd, load: Callable[..., Run], results: Results) -> Run:
+    """Doubles the clients until the rate stops rising, and returns the best run."""
+    runs: list[Run] = []
+    clients = options.distant_clients
+    while len(runs) < 2 or (runs[-1][THROUGHPUT] > RISING * runs[-2][THROUGHPUT] and clients <= options.peak_clients):
+        say(f"peak: {party.name}, {clients:,} clients")
+        runs.append(next_to(network, party, "leader", functools.partial(load, clients)) | {"clients": clients})
+        party.settle(0.5)
+        clients *= 2
+    is_rising = runs[-1][THROUGHPUT] > RISING * runs[-2][THROUGHPUT]
+    steps = "; ".join(f"{run['clients']:,}: {rate(run)}" for run in runs)
+    results.detail(f"{party.name}, by the number of clients", steps + ("; **still rising**" if is_rising else ""))
+    return max(runs, key=lambda run: run[THROUGHPUT])
+
+
+def peak(options: argparse.Namespace, folder: pathlib.Path, results: Results) -> None:
+    """A certified write takes two round trips and etcd's put takes one, so a fixed number of clients compares only their latency."""
+    def certified(clients: int, endpoints: list[str]) -> Run:
+        # On shared streams, as the client library sends them. Beyond its peak, the leader may refuse writes, which do not count.
+        run = ours.load([*put(clients, "certified"), "--stream"], options.peak_seconds, endpoints, errors=True)
+        if run["other_errors"]:
+            raise RuntimeError(f"{run['other_errors']} writes of {clients:,} clients failed")
+        return run
+
+    def puts(clients: int, endpoints: list[str]) -> Run:
+        # Like `quorate bench`, this has a warm-up, and counts only the calls that end in the measured time.
+        run = theirs.load("put", clients, options.peak_seconds + 1, endpoints=endpoints)
+        return run | {THROUGHPUT: run["steady_per_second"]}
+
+    with distant_parties(options, folder) as (network, ours, theirs):
+        runs = alternate("peak", options.rounds, lambda: climb(options, network, ours, certified, results),
+                         lambda: climb(options, network, theirs, puts, results))
+    results.ratio("peak_writes", THROUGHPUT, *runs)
 
 
 def get_beside_writers(wait: str, options: argparse.Namespace, party: Quorate, endpoints: list[str]) -> Run:

@@ -22,6 +22,7 @@ NAMES = {
     "follower_committed": "the same, next to a follower: committed write",
     "follower_certified": "the same, next to a follower: certified write",
     "distant_writes": "nodes {round_trip_ms} ms apart, {distant_clients:,} clients: certified writes ÷ etcd's puts",
+    "peak_writes": "nodes {round_trip_ms} ms apart, each system at its best number of clients: certified writes ÷ etcd's puts",
     "leader_beside_committed": f"{BESIDE_WRITERS} committed writes/s, next to the leader, in round trips",
     "leader_beside_certified": f"{BESIDE_WRITERS} certified writes/s, next to the leader",
     "follower_beside_committed": f"{BESIDE_WRITERS} committed writes/s, next to a follower",

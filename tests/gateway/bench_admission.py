@@ -1,4 +1,4 @@
-"""Measures admission in a large, busy cluster (docs/performance.md). Only `make gate-figures` runs it."""
+"""Measures admission in a large, busy cluster. `make gate-figures` and tests/compare/growth run it."""
 
 import json
 import os
@@ -6,6 +6,7 @@ import random
 import statistics
 import threading
 import time
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from http.client import HTTPSConnection
@@ -16,9 +17,11 @@ from admission import Admission, pod
 from harness import eventually, http
 from signing import push_image, sha256
 
-PODS, IMAGES, COMPONENTS = 5000, 500, 200
+SCALE = float(os.environ.get("BENCH_SCALE", "1"))
+IMAGES, COMPONENTS = max(10, round(500 * SCALE)), 200
+PODS = 10 * IMAGES
 # Two lifetimes of a cached decision.
-SECONDS = 130
+SECONDS = max(5, 130 * SCALE)
 ADMISSIONS_PER_SECOND = 20
 PUTS_PER_SECOND, NOTARIZATIONS_PER_SECOND = 90, 9
 REGISTRY_DELAY = 0.35
@@ -104,6 +107,8 @@ def test_busy_cluster(work, kubernetes):
                 times.append(1000 * (time.perf_counter() - due))
             median, p99 = (statistics.quantiles(times, n=100)[it] for it in [49, 98])
             print(f"\nknown image: median {median:.1f} ms, 99th percentile {p99:.1f} ms, maximum {max(times):.1f} ms")
+            slow = Counter(number // ADMISSIONS_PER_SECOND for number, it in enumerate(times) if it > 50)
+            print(f"admissions over 50 ms, by the second in which they were due: {dict(slow)}")
 
             delays = []
             for number, image in enumerate(images[:10], 1):

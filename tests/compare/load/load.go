@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -34,6 +35,9 @@ func Measure[C any](connections []C, clients int, duration time.Duration, operat
 	var lock sync.Mutex
 	var took []time.Duration
 	end := time.Now().Add(duration)
+	// With thousands of clients, the start and the calls that outlast the run distort the rate of the whole run.
+	steady := duration * 3 / 4
+	var endedInSteady atomic.Int64
 	Each(connections, clients, func(connection C, _ int) {
 		var mine []time.Duration
 		for time.Now().Before(end) {
@@ -42,6 +46,9 @@ func Measure[C any](connections []C, clients int, duration time.Duration, operat
 				log.Fatal(err)
 			}
 			mine = append(mine, time.Since(begin))
+			if left := time.Until(end); 0 <= left && left < steady {
+				endedInSteady.Add(int64(operations))
+			}
 		}
 		lock.Lock()
 		defer lock.Unlock()
@@ -55,6 +62,7 @@ func Measure[C any](connections []C, clients int, duration time.Duration, operat
 	Print(map[string]any{
 		"operations":            len(took) * operations,
 		"operations_per_second": float64(len(took)*operations) / duration.Seconds(),
+		"steady_per_second":     float64(endedInSteady.Load()) / steady.Seconds(),
 		"p50_us":                at(50),
 		"p99_us":                at(99),
 		"max_us":                at(100),
