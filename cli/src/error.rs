@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_archive::ArchiveError;
 use quorate_archive_s3::BucketError;
-use quorate_client::{Error as ClientError, Outcome};
+use quorate_client::{Changes, Error as ClientError, Outcome};
 use quorate_cluster::node_client::NodeClientError;
 use quorate_core::evidence::Evidence;
 use quorate_core::policy::PolicyFileError;
@@ -108,6 +108,9 @@ pub(crate) enum CliError {
     /// An error after some of the work was done.
     #[error("{source}; {done}")]
     Partly { done: String, source: Box<CliError>, next: String },
+    /// A failure of this machine after the cluster had acknowledged a change of the command.
+    #[error(transparent)]
+    AfterChanges(Box<CliError>),
     /// An error whose message does not say what probably caused it.
     #[error("{source}; {cause}")]
     Explained { source: Box<CliError>, cause: String, next: String },
@@ -179,6 +182,33 @@ impl CliError {
         move |source| Self::Io { action, path, source }
     }
 
+    /// The same error for an output that holds the only copy of a secret, so that its reader must not leave early.
+    pub(crate) fn of_secret(self) -> Self {
+        match self {
+            Self::ReaderGone => Self::io("write to", "stdout")(io::ErrorKind::BrokenPipe.into()),
+            error => error,
+        }
+    }
+
+    /// Adds what the cluster has done to the error of a file, an output or the trust store, which would not say.
+    pub(crate) fn after(self, changes: &Changes) -> Self {
+        if changes.count == 0 || !["file", "trust_store"].contains(&self.reason()) {
+            return self;
+        }
+        if matches!(self, Self::Partly { .. }) {
+            return Self::AfterChanges(Box::new(self));
+        }
+        let count = text::count(usize::try_from(changes.count).unwrap_or(usize::MAX), "change");
+        let mut done = format!("the cluster has already applied {count} of this command");
+        let mut next = "check what is done before you repeat the command".to_owned();
+        if let Some((ledger, index)) = &changes.last_commit {
+            done = format!("{done}; its last transaction is at index {index} of ledger {ledger}");
+            next = format!("{next}: `quorate tx {index} --ledger {ledger}` shows that transaction");
+        }
+        let next = self.exit().1.map_or_else(|| next.clone(), |advice| format!("{advice}; {next}"));
+        Self::AfterChanges(Box::new(Self::Partly { done, next, source: Box::new(self) }))
+    }
+
     /// The portable evidence that the error carries and that is not kept in a file yet.
     pub(crate) fn evidence(&self) -> Option<&Evidence> {
         match self {
@@ -195,6 +225,7 @@ impl CliError {
             Self::Partly { source, next, .. } | Self::Explained { source, next, .. } => {
                 return (source.exit().0, Some(next.clone()));
             }
+            Self::AfterChanges(source) => return source.exit(),
             Self::Proven { source, file } => return (source.exit().0, Some(evidence_advice(file))),
             Self::Client(error) => client_advice(error),
             Self::Policy { .. } => {
@@ -224,7 +255,9 @@ impl CliError {
     /// What went wrong, in a word for programs: the reason that the node gave, where it is known.
     pub(crate) fn reason(&self) -> &str {
         match self {
-            Self::Partly { source, .. } | Self::Proven { source, .. } => source.reason(),
+            Self::Partly { source, .. } | Self::Proven { source, .. } | Self::AfterChanges(source) => {
+                source.reason()
+            }
             Self::Client(error) => client_reason(error),
             Self::UnknownSigners(_) => "unknown_signers",
             Self::Io { .. } | Self::Archive(ArchiveError::Io { .. } | ArchiveError::Absent { .. }) => "file",

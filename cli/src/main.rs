@@ -69,7 +69,8 @@ fn main() -> ExitCode {
         let (exit, next) = error.exit();
         if !matches!(error, CliError::ReaderGone) {
             let (message, next, reason) = (error.full_message(), next.as_deref(), error.reason());
-            output.failure(&Failure { exit: exit.code(), error: &message, next, reason });
+            let changed = matches!(error, CliError::AfterChanges(_));
+            output.failure(&Failure { exit: exit.code(), error: &message, next, reason, changed });
         }
         exit
     });

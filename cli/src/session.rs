@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use quorate_admin::backup::Archives;
 use quorate_archive_s3::Location;
-use quorate_client::{ApiKey, Client, ClientBuilder, Error, Ledger, LogIndex, ReadOptions, TrustStore};
+use quorate_client::{
+    ApiKey, Changes, Client, ClientBuilder, Error, Ledger, LogIndex, ReadOptions, TrustStore,
+};
 use quorate_context::Context;
 use quorate_context::identity::identify;
 use quorate_core::name::LedgerName;
@@ -86,9 +88,11 @@ where
     F: AsyncFnOnce(&Session) -> Result<T, CliError>,
 {
     let has_own_key = key.is_some();
+    let mut changes = Changes::default();
     let ended = process::block_on(async {
         let session = Session::open_as(global, key, archives).await?;
         let ended = command(&session).await;
+        changes = session.client.changes();
         // Closing would wait for the lock of the trust store a second time.
         if ended.as_ref().is_err_and(|error| error.reason() == "trust_store") {
             return ended;
@@ -96,7 +100,7 @@ where
         let closed = session.close().await;
         ended.and_then(|result| closed.map(|()| result))
     });
-    let ended = ended.map_err(|error| explain(global, evidence::keep_from(global, error)));
+    let ended = ended.map_err(|error| explain(global, evidence::keep_from(global, error)).after(&changes));
     if has_own_key { ended } else { ended.map_err(|error| explain_expiry(global, error)) }
 }
 
@@ -217,7 +221,7 @@ impl Session {
 
     /// Waits until every answer is proven consistent with what was trusted before.
     async fn close(&self) -> Result<(), CliError> {
-        self.client.flush().await?;
+        self.client.finish().await?;
         // A trail may have hundreds of ledgers.
         let is_later = |origin: &str| origin.rsplit('/').next().is_some_and(|name| names::split(name).1 > 1);
         let mut contacts = self.client.first_contacts();

@@ -52,7 +52,8 @@ func (l *Ledger) Delete(ctx context.Context, key string, opts ...WriteOption) (*
 
 // Commit applies 1 to 4,096 writes of distinct keys atomically, and returns once they are certified. It follows the leader and
 // retries until the deadline, but for at most 7 minutes, and the transaction is applied at most once. After an error, nothing was
-// written unless the error matches [ErrOutcomeUnknown].
+// written unless the error matches [ErrOutcomeUnknown]. If the trust store fails after the transaction is proven, the call succeeds
+// and logs a warning; later calls on the ledger then fail with [ErrTrustStore] until the checkpoint can be stored.
 //
 // The client signs the transaction with its API key, its login, or its Ed25519 or ECDSA P-256 certificate, so that no node can forge
 // a write in its name.
@@ -67,8 +68,13 @@ func (l *Ledger) Commit(ctx context.Context, writes []Write, opts ...WriteOption
 		return nil, err
 	}
 	// This detects a policy for another cluster before anything is written.
-	if _, err := l.beginTrusting(ctx); err != nil {
+	s, err := l.beginTrusting(ctx)
+	if err != nil {
 		return nil, err
+	}
+	// Otherwise a client could write for ever without protection against a rollback.
+	if err := s.chain.CatchUp(ctx); err != nil {
+		return nil, s.chainError(ctx, err)
 	}
 	call, signed := &routing.Call{Route: routing.Leader}, &signedRequest{Request: request}
 	committed, err := l.commit(ctx, call, signed)

@@ -24,6 +24,8 @@ type session struct {
 	// replica has responded, and checkpoint is that of its response once it is accepted.
 	replica    *routing.Replica
 	checkpoint *formats.Checkpoint
+	// isWrite is set if the response means that the cluster has acted, so that a failure of the trust store must not hide it.
+	isWrite bool
 }
 
 type (
@@ -53,6 +55,7 @@ func exchange[R response](ctx context.Context, l *Ledger, call *routing.Call, se
 			return nil, result, err
 		}
 		current := s
+		s.isWrite = call.Route == routing.Leader
 		call.Send = func(ctx context.Context, node pb.LedgerClient, opt grpc.CallOption) (err error) {
 			result, err = send(ctx, node, current, opt)
 			return err
@@ -85,8 +88,16 @@ func (s *session) accept(ctx context.Context, proof *pb.CheckpointProof) (err er
 	if s.checkpoint, err = s.certifyWithoutConvicted(ctx, proof); err != nil {
 		return &uncertifiedError{err, proof.GetNote()}
 	}
-	if err := s.chain.Accept(ctx, s.checkpoint.Note, s.base, proof.Consistency); err != nil {
+	unstored, err := s.chain.Accept(ctx, s.checkpoint.Note, s.base, proof.Consistency)
+	switch {
+	case err != nil:
 		return s.chainError(ctx, err)
+	case unstored != nil && s.isWrite:
+		s.ledger.client.options.Logger.Warn(
+			"quorate: the write is done, but its checkpoint was not stored, so the next process will not detect a rollback of it",
+			"ledger", s.ledger.name, "error", unstored)
+	case unstored != nil:
+		return unstored
 	}
 	return nil
 }

@@ -3,8 +3,10 @@ package quorate_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"log"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -94,6 +96,28 @@ func TestTrustStoreFailsClosed(t *testing.T) {
 		wantError(t, errorOf(ledger.Get(ctx, "k")), quorate.ErrTrustStore, path+" is damaged")
 		equal(t, must(os.ReadFile(path)).or(t), damaged)
 	}
+}
+
+func TestFailingTrustStoreDoesNotHideAWrite(t *testing.T) {
+	c, reader := newLedger(t)
+	ctx, dir := t.Context(), t.TempDir()
+	var logged bytes.Buffer
+	ledger := connect(t, c, quorate.WithTrustDir(dir), quorate.WithLogger(slog.New(slog.NewTextHandler(&logged, nil)))).Ledger(reader.Name())
+	put(t, ledger, "k", "1")
+
+	// A directory has the name of the temporary file.
+	obstacle := strings.TrimSuffix(must(filepath.Glob(filepath.Join(dir, "*+"+reader.Name()+".trust"))).or(t)[0], "trust") + "new"
+	ok(t, os.Mkdir(obstacle, 0o700))
+	put(t, ledger, "k", "2")
+	equal(t, strings.Count(logged.String(), "the write is done"), 1)
+	err := errorOf(ledger.Put(ctx, "k", nil))
+	wantError(t, err, quorate.ErrTrustStore, obstacle)
+	equal(t, errors.Is(err, quorate.ErrOutcomeUnknown), false)
+	wantError(t, errorOf(ledger.Get(ctx, "k")), quorate.ErrTrustStore, obstacle)
+
+	ok(t, os.Remove(obstacle))
+	put(t, ledger, "k", "3")
+	equal(t, must(ledger.Get(ctx, "k")).or(t).Revision, 3)
 }
 
 func TestFilesOfAnotherCluster(t *testing.T) {

@@ -177,8 +177,8 @@ impl ClientBuilder {
     }
 
     /// Sets a function that is told once when a [reloaded file](Self::reload_ca_from) is unusable, and when the policy is
-    /// replaced. It is also told once a day of each [credential that expires soon](Client::expiring_credentials). It must not block
-    /// or call the client. Default: nothing is reported.
+    /// replaced. It is also told once a day of each [credential that expires soon](Client::expiring_credentials), and if the trust
+    /// store fails after a [write](crate::Ledger::commit). It must not block or call the client. Default: nothing is reported.
     pub fn on_warning(mut self, warn: impl Fn(&str) + Send + Sync + 'static) -> Self {
         self.warnings = Warnings::to(Arc::new(warn));
         self
@@ -382,7 +382,7 @@ impl ClientBuilder {
                 .with_before_call(self.before_call),
             membership: MembershipTracker::new(
                 Arc::new(policy),
-                PolicyFiles::new(self.policy_files, self.warnings),
+                PolicyFiles::new(self.policy_files, self.warnings.clone()),
                 &cluster,
                 Arc::clone(&trust),
                 self.settings.timeout,
@@ -393,6 +393,7 @@ impl ClientBuilder {
             cluster,
             trust,
             settings: self.settings,
+            warnings: self.warnings,
         }))
     }
 }

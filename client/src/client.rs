@@ -7,6 +7,7 @@ use quorate_core::checkpoint::Checkpoint;
 use quorate_core::name::{ClusterOrigin, LedgerName};
 use quorate_core::policy::Policy;
 
+use crate::changes::Changes;
 use crate::error::Error;
 use crate::expiry::ExpiringCredential;
 use crate::membership::Membership;
@@ -89,6 +90,28 @@ impl Client {
     /// # Errors
     /// [`Error::Untrusted`] if two answers contradict each other; [`Error::TrustStore`].
     pub async fn flush(&self) -> Result<(), Error> {
+        self.flush_ledgers(false).await
+    }
+
+    /// Like [`Self::flush`], for the end of a program that is run again if it fails. If the client has made [changes](Self::changes),
+    /// a failure of the trust store is only a [warning](crate::ClientBuilder::on_warning).
+    ///
+    /// # Errors
+    /// As [`Self::flush`]. After a change, [`Error::Unavailable`] has an unknown outcome.
+    pub async fn finish(&self) -> Result<(), Error> {
+        match self.changes().count {
+            0 => self.flush().await,
+            _ => self.flush_ledgers(true).await.map_err(Error::after_change),
+        }
+    }
+
+    /// What the cluster has done for this client so far. This makes no call.
+    #[must_use]
+    pub fn changes(&self) -> Changes {
+        self.shared.replicas.changes.get()
+    }
+
+    async fn flush_ledgers(&self, follows_change: bool) -> Result<(), Error> {
         if let Some(routes) = self.shared.replicas.news().filter(|_| !self.is_offline()) {
             let shared = Arc::clone(&self.shared);
             let store = move || shared.trust.store_routes(shared.cluster.as_ref(), &routes);
@@ -96,7 +119,10 @@ impl Client {
         }
         let linking = async {
             for ledger in self.used_ledgers() {
-                ledger.flush().await?;
+                match ledger.flush().await {
+                    stored if follows_change => ledger.warn_if_unstored(stored)?,
+                    stored => stored?,
+                }
             }
             Ok(())
         };

@@ -39,7 +39,7 @@ pub(crate) type LoadError = Box<dyn std::error::Error>;
 
 type Warn = dyn Fn(&str) + Send + Sync;
 
-/// Where the client reports on the files that it reloads, and on credentials that expire.
+/// Where the client reports problems that no call returns.
 #[derive(Clone, Default)]
 pub(crate) struct Warnings {
     warn: Option<Arc<Warn>>,

@@ -104,7 +104,7 @@ pub enum Error {
         /// How many did not answer.
         silent: usize,
     },
-    /// The trust store cannot be read or written.
+    /// The trust store cannot be read or written. A write that fails with this error has changed nothing.
     #[error(transparent)]
     TrustStore(#[from] TrustError),
     /// The settings of the client are incomplete or wrong.
@@ -419,6 +419,17 @@ impl Error {
             }
             error => error,
         }
+    }
+
+    /// The same error for a step after the cluster has acknowledged a change, where it must not say that nothing was done.
+    pub(crate) fn after_change(self) -> Self {
+        let (attempts, last) = match self {
+            Self::Unavailable { attempts, last, .. } => (attempts, last),
+            Self::TrustStore(_) | Self::NotAgreed { .. } => (1, self.to_string()),
+            _ if self.is_dropped() => (1, self.to_string()),
+            _ => return self,
+        };
+        Self::Unavailable { outcome: Outcome::Unknown, attempts, last }
     }
 
     /// Whether a note lacks signatures that the policy requires.

@@ -9,13 +9,15 @@ use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use quorate_core::text::{self, NotUtf8};
-use quorate_files::Readers;
+use quorate_files::{Draft, Readers};
 use zeroize::Zeroizing;
 
 /// The longest value that any cluster accepts, bytes.
 const MAX_VALUE: u64 = 32 << 20;
 /// The longest receipt or other text that is read, bytes: values in base64, and their proofs.
 const MAX_RECEIPT: u64 = 256 << 20;
+/// Enough for a key, an invitation or the receipt of a small write, bytes.
+const ROOM: usize = 16 << 10;
 
 /// A file cannot be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -167,17 +169,29 @@ pub fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
     write_named(path, bytes, |file| quorate_files::create(file, bytes, Readers::Owner))
 }
 
-/// Refuses a place for a secret before the secret is made: a file that exists, or a folder that does not.
+/// Refuses a place for a secret before the secret is made: a file that exists, or a place without [room](check_room).
 pub fn check_place_of_secret(path: &Path) -> Result<(), FileError> {
-    let target = follow_links(path).map_err(FileError::io("write", path))?;
-    if is_stream(&target) {
-        return Ok(());
+    match plain_file(path)? {
+        Some(file) if file.exists() => Err(FileError::Exists(path.to_owned())),
+        _ => check_room(path),
     }
-    if target.exists() {
-        return Err(FileError::Exists(path.to_owned()));
-    }
-    let folder = target.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    fs::metadata(folder).map(drop).map_err(FileError::io("write to directory", folder))
+}
+
+/// Checks that a small file could be written to this path now, and leaves nothing behind. Call it before a change in the cluster
+/// whose result is to be saved there.
+pub fn check_room(path: &Path) -> Result<(), FileError> {
+    let Some(file) = plain_file(path)? else { return Ok(()) };
+    let probe = || match file.is_dir() {
+        true => Err(io::ErrorKind::IsADirectory.into()),
+        // A network file system may report a full disk only at the sync.
+        false => Draft::new(&file, Readers::Owner)?.with(&[0; ROOM])?.file().sync_all(),
+    };
+    probe().map_err(FileError::io("write", path))
+}
+
+/// The file that a write to this path would create or replace. `None` for a pipe, a device or a descriptor.
+pub fn plain_file(path: &Path) -> Result<Option<PathBuf>, FileError> {
+    Ok(Some(follow_links(path).map_err(FileError::io("write", path))?).filter(|target| !is_stream(target)))
 }
 
 /// Whether this is there to be written to, and holds nothing that could be lost.
@@ -239,6 +253,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let at = |name: &str| dir.path().join(name);
         check_place_of_secret(&at("new")).unwrap();
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
+        // The directory exists, but not even root can create a file in it.
+        check_place_of_secret("/proc/new".as_ref()).unwrap_err();
+        check_room(dir.path()).unwrap_err();
         write_secret(&at("new"), b"1").unwrap();
         assert!(check_place_of_secret(&at("new")).unwrap_err().to_string().contains("exists already"));
         assert!(write_secret(&at("new"), b"2").is_err());

@@ -12,7 +12,7 @@ use quorate_core::key::VerifierKey;
 use quorate_core::name::LedgerName;
 use quorate_core::note::SignedNote;
 use quorate_core::policy::Policy;
-use quorate_core::position::TreeSize;
+use quorate_core::position::{LogIndex, TreeSize};
 use quorate_core::state_tree::Query;
 use quorate_core::trail;
 use quorate_proto::convert::CheckpointParts;
@@ -84,29 +84,10 @@ impl Client {
             );
             return Err(ConfigError::Policy { problem }.into());
         }
-        let (_, key) = self.registered(name).await?;
+        let (_, key) = self.ledger(LedgerName::SYSTEM).registered(name).await?;
         let policy = registry::policy_for_log(&own, &key)
             .map_err(|source| ConfigError::LedgerPolicy { ledger: name.to_string(), source })?;
         Ok(Arc::new(policy))
-    }
-
-    /// Reads what the registry says about a ledger, verified.
-    pub(crate) async fn registered(&self, name: &LedgerName) -> Result<(LedgerRecord, VerifierKey), Error> {
-        let system = self.ledger(LedgerName::SYSTEM);
-        // Boxed because reading a ledger looks up its policy, which reads `_system`. The policy of `_system` itself is
-        // never looked up.
-        let read = Box::pin(system.get(registry::key_of(name), ReadOptions::new())).await?;
-        let Some(value) = read.value else {
-            return Err(Error::NotFound {
-                reason: "unknown_ledger".to_owned(),
-                message: format!("the cluster has no ledger {name} (proven by its registry)"),
-            });
-        };
-        let origin = self.cluster().ledger(name).to_string();
-        registry::parse(&value.value, name, &origin).map_err(|error| {
-            let what = Distrust::Registry { ledger: name.to_string(), what: error.as_str() };
-            Error::untrusted(&"the cluster".into(), what)
-        })
     }
 }
 
@@ -150,6 +131,34 @@ impl Ledger {
     #[must_use]
     pub fn recording(&self, reads: &ReadSet) -> Self {
         Self { reads: Some(reads.clone()), ..self.clone() }
+    }
+
+    /// Returns a handle for the reads that prove a change, which succeed even if their checkpoint cannot be stored.
+    pub(crate) fn after_change(&self) -> Self {
+        Self { limits: ReadLimits { follows_change: true, ..self.limits }, ..self.clone() }
+    }
+
+    /// Remembers a transaction for [`Client::changes`].
+    pub(crate) fn record_commit(&self, index: LogIndex) {
+        self.client.shared.replicas.changes.set_last_commit(Arc::clone(&self.name), index);
+    }
+
+    /// Reads what the registry says about a ledger, verified. This handle must be that of `_system`.
+    pub(crate) async fn registered(&self, name: &LedgerName) -> Result<(LedgerRecord, VerifierKey), Error> {
+        // Boxed because reading a ledger looks up its policy, which reads `_system`. The policy of `_system` itself is
+        // never looked up.
+        let read = Box::pin(self.get(registry::key_of(name), ReadOptions::new())).await?;
+        let Some(value) = read.value else {
+            return Err(Error::NotFound {
+                reason: "unknown_ledger".to_owned(),
+                message: format!("the cluster has no ledger {name} (proven by its registry)"),
+            });
+        };
+        let origin = self.client.cluster().ledger(name).to_string();
+        registry::parse(&value.value, name, &origin).map_err(|error| {
+            let what = Distrust::Registry { ledger: name.to_string(), what: error.as_str() };
+            Error::untrusted(&"the cluster".into(), what)
+        })
     }
 
     /// Every call whose result a later write can change reports here what it asks for.

@@ -91,6 +91,7 @@ mod archive;
 mod batch_signer;
 mod builder;
 mod calls;
+mod changes;
 mod client;
 mod convictions;
 mod credentials;
@@ -136,6 +137,7 @@ pub use calls::{
 pub use calls::{Continuity, Loss, Seen};
 pub use calls::{Failover, Relay, RelayTarget};
 pub use calls::{FreezeChange, Rotation};
+pub use changes::Changes;
 pub use client::Client;
 pub use error::{ConfigError, Distrust, Error, FailedPrecondition, Outcome, Rejection, TrustError};
 pub use evidence_dir::EvidenceDir;

@@ -187,6 +187,8 @@ pub(crate) struct ReadLimits {
     pub(crate) consistency: Option<Consistency>,
     /// Whether `max_age` also replaces the client's limit for all reads.
     pub(crate) ignores_freshness: bool,
+    /// Whether the reads prove a change that the cluster has made, so that they must not fail because of the trust store.
+    pub(crate) follows_change: bool,
 }
 
 /// The settings of a client that its calls use.

@@ -21,7 +21,7 @@ use quorate_verifier::{AnswerCheckpoint, AsOfIndex, NoteCache};
 use tokio::sync::Mutex;
 
 use crate::archive::{Archives, FromArchive};
-use crate::credentials::Identity;
+use crate::credentials::{Identity, Warnings};
 use crate::demands::Demands;
 use crate::error::{Distrust, Error, OrUntrusted as _, Outcome};
 use crate::membership::{Membership, MembershipTracker, SLOW_CALL};
@@ -48,6 +48,7 @@ pub(crate) struct Shared {
     pub(crate) trust: Arc<dyn TrustStore>,
     pub(crate) archives: Archives,
     pub(crate) settings: Settings,
+    pub(crate) warnings: Warnings,
     /// Whether the latest listing of access was only a node's claim. A change that may be derived from it is not signed.
     pub(crate) has_unproven_listing: AtomicBool,
     /// Whether a proof has shown that the cluster is hardened, which is permanent.
@@ -74,6 +75,8 @@ pub(crate) struct LedgerState {
     pub(crate) rotation: Arc<RotationChecks>,
     /// Whether the ledger was dropped and its archive is open, so that requests go there at once.
     pub(crate) is_archived: AtomicBool,
+    /// Whether a write has returned although its checkpoint could not be stored. No other is sent until it is.
+    has_unstored: AtomicBool,
     demands: Demands,
     pub(crate) notes: NoteCache,
     trust: TrustState,
@@ -102,6 +105,7 @@ impl LedgerState {
             notes: NoteCache::new(Arc::clone(&policy)),
             trust,
             is_archived: AtomicBool::new(shared.archives.offline.is_some()),
+            has_unstored: AtomicBool::new(false),
             shared,
             origin,
             policy,
@@ -189,13 +193,33 @@ impl LedgerState {
     /// Links all accepted checkpoints, and stores the newest.
     pub(crate) async fn flush(&self) -> Result<(), Error> {
         let linked = self.trust.link(self).await;
+        // A lock that has outlasted one call is not waited for again.
+        let wait = if self.has_unstored() { Duration::ZERO } else { self.shared.settings.timeout };
         let stored = match (linked, self.trust.newest()) {
-            (Ok(()), Some(newest)) => {
-                self.trust.save(newest.size, self, Deadline::after(self.shared.settings.timeout)).await
-            }
+            (Ok(()), Some(newest)) => self.trust.save(newest.size, self, Deadline::after(wait)).await,
             (linked, _) => linked,
         };
-        stored.inspect_err(|error| self.keep_evidence(error))
+        stored
+            .inspect(|()| self.has_unstored.store(false, Ordering::Release))
+            .inspect_err(|error| self.keep_evidence(error))
+    }
+
+    pub(crate) fn has_unstored(&self) -> bool {
+        self.has_unstored.load(Ordering::Acquire)
+    }
+
+    /// Turns a failure of the trust store into a warning, because an error would make the caller repeat a change that is done. The
+    /// checkpoint stays trusted in memory.
+    pub(crate) fn warn_if_unstored(&self, stored: Result<(), Error>) -> Result<(), Error> {
+        let Err(Error::TrustStore(error)) = stored else { return stored };
+        if !self.has_unstored.swap(true, Ordering::AcqRel) {
+            self.shared.warnings.send(&format!(
+                "the change is done, but the checkpoint of {} was not stored, so the next process will not detect a rollback \
+                 of it: {error}",
+                self.origin
+            ));
+        }
+        Ok(())
     }
 
     /// Does the same in the background, unless that is happening already. If a replica does not answer, the next
@@ -526,9 +550,13 @@ impl Session {
         result.or_untrusted(replica.endpoint()).inspect_err(|error| self.reject(replica, error))
     }
 
-    /// Ends a call whose answer was verified. The new trusted checkpoint is stored before the caller sees the answer.
+    /// Ends a call whose answer was verified. The new trusted checkpoint is stored before the caller sees the answer,
+    /// unless the store fails after a change.
     pub(crate) async fn finish(&self, accepted: &Accepted) -> Result<(), Error> {
-        self.save(accepted).await?;
+        match self.save(accepted).await {
+            saved if self.limits.follows_change => self.state.warn_if_unstored(saved)?,
+            saved => saved?,
+        }
         self.confirm_unrotated().await
     }
 

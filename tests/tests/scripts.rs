@@ -35,7 +35,7 @@ fn a_receipt_goes_where_it_was_wanted() {
     let both = fs::read_to_string(cluster.path().join("both")).unwrap();
     assert!(both.starts_with("before\n") && both.len() > 200 && both.trim_end().ends_with('v'), "{both}");
     script(&shell, "quorate checkpoint --out /dev/null && test -c /dev/null");
-    let unsaved = shell.run(["put", "saved", "v", "--receipt", "nowhere/receipt", "-o", "json"]);
+    let unsaved = shell.run(["put", "saved", "v", "--receipt", "/dev/full", "-o", "json"]);
     let error = said(&unsaved).pop().unwrap();
     assert_eq!((unsaved.code, &error["reason"]), (1, &Value::from("file")), "{error}");
     assert!(error["error"].as_str().unwrap().contains("the write itself is done"), "{error}");

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use quorate_client::files::write_atomically;
+use quorate_client::files::{check_room, write_atomically};
 use quorate_client::{Committed, LogIndex, Precondition, Revision, Transaction, Wait};
 use serde::Serialize;
 
@@ -153,6 +153,9 @@ impl WriteArgs {
         let (precondition, condition) = self.condition.on(key, unmodified_after).unzip();
         if let Some(precondition) = precondition {
             transaction = transaction.precondition(precondition);
+        }
+        if let Some(path) = &self.receipt {
+            check_room(path)?;
         }
         let committed = session.ledger.commit(transaction).await;
         let committed = committed.map_err(|error| explain(error, &name, condition, key))?;

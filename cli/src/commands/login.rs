@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 
 use console::Term;
-use quorate_client::files::read_text;
+use quorate_client::files::{check_room, create_directory, read_text};
 use quorate_client::{ApiKey, Hash};
 use quorate_context::identity::{keep, key_in_use, parse};
 use quorate_context::login::{LoginError, TokenLogin};
@@ -93,7 +93,13 @@ struct Forgotten {
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let path = contexts()?;
-    let (id, file, owner, cluster) = match method(global, args, &path)? {
+    let method = method(global, args, &path)?;
+    if matches!(method, Method::Token(_)) {
+        // A token is good for one login, which would be lost if it could not be saved.
+        path.parent().map(create_directory).transpose()?;
+        check_room(&path)?;
+    }
+    let (id, file, owner, cluster) = match method {
         Method::Token(login) => online_as(global, Some(login.key().clone()), async |session| {
             let id = login.key().id()?;
             let done = login.log_in(&session.client, clock::now()).await?;

@@ -58,6 +58,9 @@ pub(crate) struct Failure<'a> {
     pub(crate) next: Option<&'a str>,
     /// A word that stays, whatever the text says (`docs/programs.md`).
     pub(crate) reason: &'a str,
+    /// Present if this machine failed after the cluster had applied a change.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) changed: bool,
 }
 
 impl Failure<'_> {
@@ -346,12 +349,12 @@ mod tests {
     #[test]
     fn an_error_is_one_line() {
         let error = "a \"bad\"\nanswer";
-        let failure = Failure { exit: 10, error, next: Some("stop"), reason: "unverified" };
+        let failure = Failure { exit: 10, error, next: Some("stop"), reason: "unverified", changed: false };
         assert_eq!(
             failure.line(),
             r#"{"schema":1,"kind":"error","exit":10,"error":"a \"bad\"\nanswer","next":"stop","reason":"unverified"}"#
         );
-        let failure = Failure { exit: 1, error: "x", next: None, reason: "failed" };
+        let failure = Failure { exit: 1, error: "x", next: None, reason: "failed", changed: false };
         assert_eq!(
             failure.line(),
             r#"{"schema":1,"kind":"error","exit":1,"error":"x","next":null,"reason":"failed"}"#

@@ -150,7 +150,13 @@ impl Output {
 
     /// Why the call failed, and the next thing to try.
     pub(crate) fn error(&self, exit: Exit, message: &str, next: Option<&str>) {
-        self.failure(&json::Failure { exit: exit.code(), error: message, next, reason: exit.reason() });
+        self.failure(&json::Failure {
+            exit: exit.code(),
+            error: message,
+            next,
+            reason: exit.reason(),
+            changed: false,
+        });
     }
 
     /// The same, with a reason that says more than the exit code.

@@ -4,6 +4,7 @@
 mod dev;
 mod disk;
 mod evidence;
+mod local_failures;
 mod reload;
 mod repeated;
 mod support;

@@ -48,7 +48,7 @@ impl Client {
         let client = self.0.disconnect();
         Call::new(async move {
             match client {
-                Some(client) => client.flush().await,
+                Some(client) => client.finish().await,
                 None => Ok(()),
             }
         })

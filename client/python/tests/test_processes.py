@@ -161,6 +161,21 @@ def test_close_ends_calls_iterators_and_connections(ledger_name: str) -> None:
         time.sleep(0.01)
 
 
+def test_a_failing_trust_store_does_not_hide_a_write(
+    ledger: quorate.Ledger, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    with quorate.Client(trust_dir=tmp_path) as client:
+        client.ledger().put("k", "1")
+        (stored,) = tmp_path.glob(f"*{ledger.name}.trust")
+        # A directory has the name of the temporary file.
+        stored.with_suffix(".new").mkdir()
+        written = client.ledger().put("k", "2")
+        with pytest.raises(quorate.TrustStoreError):
+            client.ledger().put("k", "3")
+    assert "the change is done, but the checkpoint" in caplog.text
+    assert next(ledger.history("k")).index == written.index
+
+
 def test_a_client_connects_again_after_with_but_not_after_close(ledger_name: str) -> None:
     del ledger_name
     with quorate.Client() as client:

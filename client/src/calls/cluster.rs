@@ -86,7 +86,8 @@ impl Client {
         if !self.knows_registry() {
             return Ok(claimed);
         }
-        let (record, _) = self.registered(&name).await?;
+        let system = self.ledger(LedgerName::SYSTEM).after_change();
+        let (record, _) = system.registered(&name).await.map_err(Error::after_change)?;
         Ok(LedgerInfo::proven(record, claimed.size, None))
     }
 

@@ -16,7 +16,7 @@ use quorate_time::clock;
 use quorate_verifier::{self as verify, RebuiltCommit};
 
 use crate::credentials::unusable;
-use crate::error::{Distrust, Error, Outcome};
+use crate::error::{Distrust, Error};
 use crate::ledger::Ledger;
 use crate::options::CheckpointOptions;
 use crate::routing::Answered;
@@ -53,10 +53,14 @@ impl Ledger {
     /// transactions, each with its own outcome and receipt. None waits for another, and dropping the future of one does
     /// not affect the others.
     ///
+    /// If the trust store fails after the transaction is proven, the call succeeds with a
+    /// [warning](crate::ClientBuilder::on_warning). Later calls on this ledger, and [`Client::flush`](crate::Client::flush), then
+    /// fail until the checkpoint can be stored.
+    ///
     /// # Errors
     /// [`Error::Unavailable`] says whether the transaction may have been executed. It is safe to repeat if you have set
     /// its [idempotency key](Transaction::idempotency_key), as long as the client's identity belongs to the same principal.
-    /// After [`Error::Rejected`], [`Error::Frozen`] and
+    /// After [`Error::Rejected`], [`Error::Frozen`], [`Error::TrustStore`] and
     /// [`Error::IdempotencyKeyReused`], nothing was written. [`Error::Untrusted`] if the answer failed verification.
     pub async fn commit(&self, transaction: Transaction) -> Result<Committed, Error> {
         // The nodes refuse writes to a rotated ledger. One that they have accepted must not fail because a rotation follows it.
@@ -89,16 +93,11 @@ impl Ledger {
             }
             answered => answered.map_err(|error| sent.explain(error))?,
         };
-        self.verify_commit(&mut session, &sent, answered).await.map_err(|error| match error {
-            // What failed is a read for the proof. The transaction is committed.
-            Error::Unavailable { attempts, last, .. } => {
-                Error::Unavailable { outcome: Outcome::Unknown, attempts, last }
-            }
-            error if error.is_dropped() => {
-                Error::Unavailable { outcome: Outcome::Unknown, attempts: 1, last: error.to_string() }
-            }
-            error => error,
-        })
+        session.limits.follows_change = true;
+        let committed =
+            self.verify_commit(&mut session, &sent, answered).await.map_err(Error::after_change)?;
+        self.record_commit(committed.index);
+        Ok(committed)
     }
 
     /// The principal that the client has chosen. A login announces its key in `_system` before it has any.
@@ -110,6 +109,10 @@ impl Ledger {
     /// cluster is noticed before anything is written.
     async fn begin_write(&self, transaction: &Transaction) -> Result<Session, Error> {
         let session = self.begin(transaction.timeout).await?;
+        // Otherwise a client could write for ever without protection against a rollback.
+        if session.state.has_unstored() {
+            Box::pin(session.state.flush()).await?;
+        }
         if transaction.wait == Wait::Committed || session.trusted_size().is_some() {
             return Ok(session);
         }
@@ -169,7 +172,8 @@ impl Ledger {
         sent: &Sent<'_>,
         index: LogIndex,
     ) -> Result<Vec<Option<Salt>>, Error> {
-        let (_, proven, _) = self.proven_transaction(&TransactionId::Index(index), true, None).await?;
+        let (_, proven, _) =
+            self.after_change().proven_transaction(&TransactionId::Index(index), true, None).await?;
         let reused = Error::IdempotencyKeyReused { index };
         let Ok(included) = proven.transaction(index) else {
             return Err(reused);

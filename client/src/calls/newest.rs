@@ -61,6 +61,7 @@ impl Ledger {
         survey.session.confirm_unrotated().await?;
         // Concurrent calls may have advanced the trusted checkpoint meanwhile.
         survey.session = survey.session.state.begin(None).await?;
+        survey.session.limits.follows_change = self.limits.follows_change;
         survey.accept_newest(offers.into_iter().flatten().collect()).await
     }
 }

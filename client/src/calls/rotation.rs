@@ -79,8 +79,12 @@ impl Client {
             Consistency::MaxStaleness(bound) => (Terms::ANY_AGE, bound.min(SUSPECT_AGE)),
         };
         let mut system = self.auxiliary().ledger(LedgerName::SYSTEM);
-        system.limits =
-            ReadLimits { max_age: terms.max_age, consistency: Some(consistency), ignores_freshness: true };
+        system.limits = ReadLimits {
+            max_age: terms.max_age,
+            consistency: Some(consistency),
+            ignores_freshness: true,
+            follows_change: false,
+        };
         let (key, options) = (frozen_key(name), ReadOptions::new().timeout(terms.timeout));
         let mut read = system.get(&key, options).await?;
         // An age limit would stop clients whose clock is wrong, whereas asking the other nodes only costs time.

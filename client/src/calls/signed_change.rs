@@ -61,7 +61,7 @@ impl Client {
     {
         let origin = self.cluster().ledger(&LedgerName::system());
         let mut state = self.proven_state().await?;
-        for attempts in 1..=ATTEMPTS {
+        for _ in 0..ATTEMPTS {
             let now = clock::now();
             let (request, writes) = build(&state, now)?;
             let sequence = state.records.revision(ADMIN_SIGNATURE_KEY).saturating_add(1);
@@ -75,7 +75,7 @@ impl Client {
                     Err(error) if error.is_rejection("admin_signature_stale") => None,
                     answered => Some(answered?.response),
                 };
-            state = match (self.proven_state().await, response) {
+            state = match (self.proven_state_after_change().await, response) {
                 (Ok(after), Some(response)) if are_written(&writes, &after.records) => return Ok(response),
                 (Ok(after), _) => after,
                 // A caller that has removed its own access cannot read the proof.
@@ -83,9 +83,6 @@ impl Client {
                     if changes_caller && self.is_denied_by_most().await =>
                 {
                     return Ok(response);
-                }
-                (Err(Error::Unavailable { last, .. }), _) => {
-                    return Err(Error::Unavailable { outcome: Outcome::Unknown, attempts, last });
                 }
                 (Err(error), _) => return Err(error),
             };

@@ -40,7 +40,8 @@ impl Client {
     /// # Errors
     /// [`Error`], also if the policy does not include `_system`.
     pub async fn hardening(&self) -> Result<Option<HardeningRecord>, Error> {
-        let read = self.current_system().await?.get(HARDENING_KEY, ReadOptions::new().linearizable()).await?;
+        let read =
+            self.current_system(false).await?.get(HARDENING_KEY, ReadOptions::new().linearizable()).await?;
         self.shared.is_hardened.fetch_or(read.value.is_some(), Ordering::AcqRel);
         read.value.map(|value| HardeningRecord::decode(value.value).map_err(unreadable)).transpose()
     }
@@ -97,12 +98,21 @@ impl Client {
     }
 
     pub(super) async fn proven_state(&self) -> Result<ProvenState, Error> {
+        self.read_state(self.current_system(false).await?).await
+    }
+
+    /// The same, as proof of a change that was just sent.
+    pub(super) async fn proven_state_after_change(&self) -> Result<ProvenState, Error> {
+        let read = async { self.read_state(self.current_system(true).await?).await };
+        read.await.map_err(Error::after_change)
+    }
+
+    async fn read_state(&self, system: Ledger) -> Result<ProvenState, Error> {
         // The gap skips `ledgers/`, `lineage/` and `logins/`, of which there can be millions.
         let ranges = [
             Query::Range { first: Vec::new(), end: Some(b"l".to_vec()) },
             Query::Range { first: b"m".to_vec(), end: None },
         ];
-        let system = self.current_system().await?;
         let mut records = SystemRecords::new(self.cluster().clone());
         let mut size = None;
         for range in ranges {
@@ -129,9 +139,10 @@ impl Client {
 
     /// Returns `_system` once the client knows the newest checkpoint of any node, so that one node cannot replay an older state in
     /// which a change seems to be done. No age limit applies: nodes with wrong clocks must remain replaceable.
-    async fn current_system(&self) -> Result<Ledger, Error> {
+    async fn current_system(&self, follows_change: bool) -> Result<Ledger, Error> {
         // These reads are a detail of other calls, so they do not appear among the caller's first contacts.
-        let system = Self::sharing(Arc::clone(&self.shared)).ledger(LedgerName::SYSTEM);
+        let mut system = Self::sharing(Arc::clone(&self.shared)).ledger(LedgerName::SYSTEM);
+        system.limits.follows_change = follows_change;
         Box::pin(system.newest_of_all(None)).await?;
         Ok(system)
     }

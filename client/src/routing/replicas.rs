@@ -13,6 +13,7 @@ use super::before_call::BeforeCall;
 use super::learnt::Learnt;
 use super::patience::{Patience, SecondReads};
 use super::write_limit::WriteLimit;
+use crate::changes::ChangeCounter;
 use crate::credentials::Identity;
 use crate::error::ConfigError;
 use crate::transport::{Dialling, EndpointAddress, Replica, Route};
@@ -35,6 +36,7 @@ pub(crate) struct Replicas {
     /// How many the user named.
     pub(super) named: usize,
     pub(crate) dialling: Dialling,
+    pub(crate) changes: ChangeCounter,
     pub(super) before_call: Option<BeforeCall>,
     /// Calls that wait for a replica are told when this changes.
     pub(super) places: watch::Sender<Places>,
@@ -92,6 +94,7 @@ impl Replicas {
             named: known.len(),
             known: RwLock::new(known),
             dialling,
+            changes: ChangeCounter::default(),
             before_call: None,
             places: watch::Sender::new(Places { leader: None, reader: 0, reader_since: 0 }),
             read_patience: Patience::new(READ_PATIENCE_MS),

@@ -125,6 +125,9 @@ impl Replicas {
             progress.end(position);
             let failure = match ended.answer {
                 Some(Ok(response)) => {
+                    if R::IS_CHANGE {
+                        self.changes.count_one();
+                    }
                     self.answered(R::ROUTE, position);
                     self.learn_patience(R::ROUTE, ended.took.saturating_sub(wait));
                     return Ok(Answered { response, replica });

@@ -32,6 +32,8 @@ pub(crate) trait Rpc: Clone + Send + Sync {
     type Response: Send + 'static;
 
     const ROUTE: Route;
+    /// Whether a response means that the cluster has changed something.
+    const IS_CHANGE: bool = matches!(Self::ROUTE, Route::Leader);
 
     /// Sends it on a link, and waits no longer than `timeout`.
     fn send_on(
@@ -116,11 +118,12 @@ impl AsksForCosigners for Option<v1::ReadOptions> {
 }
 
 macro_rules! unary {
-    ($service:ident, $route:ident: $($request:ident $([$field:ident])? => $method:ident -> $response:ident;)*) => { $(
+    ($service:ident, $route:ident, is_change = $is_change:literal: $($request:ident $([$field:ident])? => $method:ident -> $response:ident;)*) => { $(
         impl Rpc for v1::$request {
             type Response = v1::$response;
 
             const ROUTE: Route = Route::$route;
+            const IS_CHANGE: bool = $is_change;
 
             /// Not an `async fn`, which every crate that awaits it would compile again, with gRPC and the decoder of the answer.
             fn send_on(self, link: &Arc<Link>, timeout: Duration) -> impl Future<Output = Result<v1::$response, Failure>> {
@@ -147,7 +150,7 @@ macro_rules! unary {
 }
 
 unary! {
-    client, Any:
+    client, Any, is_change = false:
     GetRequest [options] => get -> GetResponse;
     GetManyRequest [options] => get_many -> GetManyResponse;
     ScanRequest [options] => scan -> ScanResponse;
@@ -163,15 +166,20 @@ unary! {
 }
 
 unary! {
-    client, Leader:
+    client, Leader, is_change = true:
     CommitRequest [min_cosigners] => commit -> CommitResponse;
     CreateLedgerRequest => create_ledger -> CreateLedgerResponse;
     LoginRequest => login -> LoginResponse;
 }
 
 unary! {
-    admin, Leader:
+    admin, Leader, is_change = false:
     ListMembersRequest => list_members -> ListMembersResponse;
+    ListAccessRequest => list_access -> ListAccessResponse;
+}
+
+unary! {
+    admin, Leader, is_change = true:
     InviteRequest => invite -> InviteResponse;
     PromoteRequest => promote -> ChangeResponse;
     RemoveRequest => remove -> ChangeResponse;
@@ -184,7 +192,6 @@ unary! {
     ThawRequest => thaw -> FreezeResponse;
     DropLedgerRequest => drop_ledger -> DropLedgerResponse;
     ExpireLedgerRequest => expire_ledger -> ChangeAccessResponse;
-    ListAccessRequest => list_access -> ListAccessResponse;
     ChangeAccessRequest => change_access -> ChangeAccessResponse;
     HardenRequest => harden -> ChangeAccessResponse;
     AcceptRestoreRequest => accept_restore -> ChangeAccessResponse;

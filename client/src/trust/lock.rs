@@ -133,8 +133,7 @@ fn pause() -> Duration {
 }
 
 fn timed_out(path: PathBuf) -> TrustError {
-    let reason = "another process held the lock until the timeout (`fuser` shows which one). If the call was a write, it \
-                  may have been committed";
+    let reason = "another process held the lock until the timeout (`fuser` shows which one)";
     TrustError::Io { action: "lock", path, reason: reason.to_owned() }
 }
 

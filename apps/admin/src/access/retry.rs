@@ -15,7 +15,11 @@ pub async fn change(
 ) -> Result<Access, AccessError> {
     let mut failed = None;
     for _ in 0..ATTEMPTS {
-        let now = client.list_access().await?;
+        let now = match (client.list_access().await, &failed) {
+            // The listing's error would say that nothing was done.
+            (Err(_), Some(unknown @ Error::Unavailable { .. })) => return Err(unknown.clone().into()),
+            (now, _) => now?,
+        };
         let wanted = decide(&now)?;
         if wanted == AccessChange::default() {
             return Ok(now);

@@ -174,6 +174,10 @@ fn failure(error: ClientError, identity: Identity<'_>, committed: usize) -> Prob
     let mut problem = match error {
         // Exporters drop their records after a 409, but a freeze can end.
         ClientError::Frozen { .. } => Problem::new(StatusCode::SERVICE_UNAVAILABLE, "ledger_frozen", error),
+        // The same holds for a 500 and a full disk. This transaction was not sent, but a retry must also recognise earlier ones.
+        ClientError::TrustStore(_) if committed == 0 || !matches!(identity, Identity::Unknown) => {
+            Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", error)
+        }
         error => Problem::from(error),
     };
     if !matches!(identity, Identity::Given(_)) {

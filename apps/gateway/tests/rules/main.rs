@@ -11,6 +11,7 @@ mod api_conditions;
 mod api_fields;
 mod api_replay;
 mod console;
+mod full_disk;
 mod harness;
 mod limits;
 mod mock;

@@ -5,10 +5,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate_admin::access::{
-    ClientKey, KeyMismatch, WantedKey, add_key, credential, must_sign, next_key_signs,
+    AccessError, ClientKey, KeyMismatch, Revocation, WantedKey, add_key, credential, must_sign,
+    next_key_signs, revoke,
 };
-use quorate_client::files::{check_place_of_secret, create_directory, publish, read_text, write_secret};
-use quorate_client::{ApiKey, Credential, Grant, Micros};
+use quorate_client::files::{
+    check_place_of_secret, create_directory, plain_file, publish, read_text, write_secret,
+};
+use quorate_client::{Access, ApiKey, Credential, Error, Grant, Micros, Outcome};
 use quorate_context::identity;
 use quorate_core::access::ed25519_key;
 use quorate_time::clock;
@@ -130,18 +133,102 @@ pub(super) async fn add(
     let expires_at = args.expires_at(certificate.as_ref()).map_or(0, Micros::get);
     let credential =
         Credential { expires_at, note: args.note.clone(), signs, ..credential(name, public_key) };
-    let after = add_key(&session.client, &credential, grant.as_ref()).await?;
+    // The file comes first, so that no failure leaves a key that nobody holds. The reader of a pipe may use the key at once, so
+    // it gets one that is valid already.
+    let file = args.out.as_deref().map(plain_file).transpose()?.flatten();
+    if let Some((file, key)) = file.as_ref().zip(secret.as_ref()) {
+        write_key(file, key)?;
+    }
+    let after = register(session, &credential, grant.as_ref(), file.as_deref()).await?;
     if must_sign(&before, name) && !must_sign(&after, name) {
         session.output.warn(&format!("{name} had to sign its transactions, and no longer has to"));
     }
-    let exit = tell(session, args, &credential, secret.as_ref())?;
+    if let Some(key) = secret.as_ref().filter(|_| file.is_none())
+        && let Err(error) = hand_out(session, args, &credential, key)
+    {
+        return Err(revoke_lost(session, &credential, error).await);
+    }
+    tell(session, args, &credential, secret.is_some())?;
     match args.unsigned {
         true => unsigned::declare(session, &credential).await?,
         false => unsigned::warn_if_it_cannot_sign(session, &credential).await,
     }
     unlisted::warn(session, &after, name).await;
     warn_of_unrestricted_builders(session, &after, name);
-    Ok(exit)
+    Ok(Exit::Done)
+}
+
+fn write_key(path: &Path, key: &ApiKey) -> Result<(), CliError> {
+    Ok(write_secret(path, format!("{}\n", *key.reveal()).as_bytes())?)
+}
+
+/// Registers a key. Its new file is removed only if the cluster certainly does not know the key.
+async fn register(
+    session: &Session,
+    credential: &Credential,
+    grant: Option<&Grant>,
+    file: Option<&Path>,
+) -> Result<Access, CliError> {
+    let before = session.client.changes();
+    let error = match add_key(&session.client, credential, grant).await {
+        Ok(access) => return Ok(access),
+        Err(error) => error,
+    };
+    let is_in_doubt = matches!(
+        error,
+        AccessError::Client(
+            Error::Unavailable { outcome: Outcome::Unknown, .. }
+                | Error::Untrusted { .. }
+                | Error::Server { .. }
+        )
+    );
+    let id = hex::encode(&credential.id);
+    let (done, next) = match file {
+        _ if !is_in_doubt && session.client.changes() == before => {
+            // A file that remains holds a key without any rights.
+            file.and_then(|file| fs::remove_file(file).ok());
+            return Err(error.into());
+        }
+        Some(file) => (format!("it is in {}", file.display()), "if it does not, remove the file".to_owned()),
+        None => ("no new secret was shown".to_owned(), format!("`{}` revokes it", revocation(credential))),
+    };
+    Err(CliError::Partly {
+        done: format!("key {id} may be registered, and {done}"),
+        next: format!("`quorate access list` shows whether the cluster knows the key; {next}"),
+        source: Box::new(error.into()),
+    })
+}
+
+fn revocation(credential: &Credential) -> String {
+    format!("quorate access revoke {} --key {}", credential.principal, hex::encode(&credential.id))
+}
+
+/// Writes a new key to stdout, or to the pipe or device that `--out` names.
+fn hand_out(
+    session: &Session,
+    args: &KeyArgs,
+    credential: &Credential,
+    key: &ApiKey,
+) -> Result<(), CliError> {
+    if let Some(path) = &args.out {
+        return write_key(path, key);
+    }
+    let document = Document::of(credential, args, Some(key.reveal().as_str().to_owned()));
+    session.output.result("api_key", &document, Document::line).map(drop).map_err(CliError::of_secret)
+}
+
+/// Revokes a key that could not be handed out, and says what remains.
+async fn revoke_lost(session: &Session, credential: &Credential, error: CliError) -> CliError {
+    let (name, id) = (&credential.principal, hex::encode(&credential.id));
+    let again = format!("`quorate access key {name} --out FILE` creates another key");
+    let (done, next) = match revoke(&session.client, name, &Revocation::Key(id.clone())).await {
+        Ok(_) => (format!("key {id} was registered and is now revoked; {name} keeps its roles"), again),
+        Err(failure) => (
+            format!("key {id} is registered, nobody holds it, and revoking it failed: {failure}"),
+            format!("run `{}`; {again}", revocation(credential)),
+        ),
+    };
+    CliError::Partly { done, next, source: Box::new(error) }
 }
 
 /// The key that an earlier run of the same command has registered, or `None` if there is still one to register.
@@ -192,31 +279,21 @@ async fn find_existing(
     Err(IfNotExists::mismatch(path.display(), difference, &next))
 }
 
-/// Hands the secret out, now that the cluster knows its public key.
-fn tell(
-    session: &Session,
-    args: &KeyArgs,
-    credential: &Credential,
-    secret: Option<&ApiKey>,
-) -> Result<Exit, CliError> {
-    let mut shown = None;
-    if let Some(key) = secret {
-        let text = key.reveal();
-        match &args.out {
-            Some(path) => write_secret(path, format!("{}\n", *text).as_bytes())?,
-            None => shown = Some(text.as_str().to_owned()),
-        }
+/// Reports a registered key.
+fn tell(session: &Session, args: &KeyArgs, credential: &Credential, is_new: bool) -> Result<(), CliError> {
+    let document = Document::of(credential, args, None);
+    // Otherwise `hand_out` has printed the document, with the key in it.
+    if args.out.is_some() || !is_new {
+        session.output.result("api_key", &document, Document::line)?;
     }
-    let document = Document::of(credential, args, shown);
-    session.output.result("api_key", &document, Document::line)?;
     let Document { principal, expires_at, .. } = &document;
     let until = expires_at.as_ref().map_or_else(String::new, |time| format!(" until {time}"));
-    session.output.hint(&match secret {
-        Some(_) => format!(
+    session.output.hint(&match is_new {
+        true => format!(
             "this key authenticates as {principal}{until}; it is not shown again. Save it with `quorate login` on the machine \
              that uses it, or set QUORATE_API_KEY_FILE there"
         ),
-        None => format!("the private key of this certificate authenticates as {principal}{until}"),
+        false => format!("the private key of this certificate authenticates as {principal}{until}"),
     });
     if credential.signs {
         session.output.hint(&format!(
@@ -224,7 +301,7 @@ fn tell(
             document.key_id
         ));
     }
-    Ok(Exit::Done)
+    Ok(())
 }
 
 /// The public key of a certificate, or one in a file of its own.

@@ -61,22 +61,31 @@ pub(super) async fn run(global: &Global, session: &Session, args: &Args) -> Resu
         error @ InviteError::ClusterFile(_) => CliError::unverified(error, "no invitation was written; examine the leader, or move leadership with `quorate member transfer` and invite again"),
         error => CliError::other(error),
     })?;
-    let mut inline = None;
-    match &args.out {
-        Some(path) => write_secret(path, invitation.to_text().map_err(CliError::other)?.as_bytes())?,
-        None => inline = Some(invitation.to_base64().map_err(CliError::other)?.as_str().to_owned()),
-    }
+    let text = if args.out.is_some() { invitation.to_text() } else { invitation.to_base64() };
+    let text = text.map_err(CliError::other)?;
     let document = Document {
         node: node.to_string(),
         expires_at: time::rfc3339(expires_at),
         file: args.out.as_ref().map(|path| path.display().to_string()),
-        invitation: inline,
+        invitation: args.out.is_none().then(|| text.as_str().to_owned()),
     };
-    session.output.result("invitation", &document, |document| {
+    let lost = |error: CliError| CliError::Partly {
+        done: format!(
+            "node {node} is invited until {}, but nobody holds the invitation",
+            document.expires_at
+        ),
+        next: "repeat the command, which invites another node ID; the lost invitation cannot be used"
+            .to_owned(),
+        source: Box::new(error.of_secret()),
+    };
+    if let Some(path) = &args.out {
+        write_secret(path, text.as_bytes()).map_err(|error| lost(error.into()))?;
+    }
+    let shown = session.output.result("invitation", &document, |document| {
         let shown = document.file.as_ref().or(document.invitation.as_ref());
         format!("{}\n", shown.cloned().unwrap_or_default())
-    })?;
-    let node = &document.node;
+    });
+    shown.map_err(|error| if args.out.is_some() { error } else { lost(error) })?;
     session.output.hint(&format!(
         "anyone with this invitation can join as node {node} until {}: keep it secret; on the new machine, run `quorate join \
          --invite FILE --dir node-{node}`",

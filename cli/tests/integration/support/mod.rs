@@ -88,12 +88,17 @@ impl Server {
 
     /// Runs a command against this node, believing the authority of the cluster in `folder`.
     pub(crate) fn command(&self, folder: &Path, arguments: &[&str]) -> Output {
+        self.prepare(folder, arguments).output().unwrap()
+    }
+
+    /// The same command, not yet started.
+    pub(crate) fn prepare(&self, folder: &Path, arguments: &[&str]) -> Command {
         let client = self.folder.join("client");
         let policy = format!("{0}/default.policy,{0}/_system.policy", client.display());
         let mut command = quorate(&self.home);
         command.args(arguments).env("QUORATE_ENDPOINTS", self.endpoint()).env("QUORATE_POLICY", policy);
         command.env("QUORATE_CACERT", folder.join("client/authority.crt")).env("QUORATE_TIMEOUT", "5s");
-        command.output().unwrap()
+        command
     }
 
     /// Sends SIGHUP.

@@ -41,6 +41,8 @@ type Chain struct {
 	saving chan struct{}
 	// stored is the checkpoint that the store was last seen to hold. It is linked.
 	stored atomic.Pointer[formats.Note]
+	// owed is the size of a checkpoint that could not be stored when it was accepted.
+	owed atomic.Uint64
 
 	mu     sync.Mutex
 	newest *formats.Note
@@ -105,14 +107,27 @@ func (c *Chain) Contradiction(signed string) *formats.Evidence {
 
 // Accept returns once a certified checkpoint is linked, and the store holds it or a later one. base was the newest checkpoint when
 // the request was sent, and path is the response's consistency proof between the two.
-func (c *Chain) Accept(ctx context.Context, note, base *formats.Note, path [][]byte) error {
+// A failure of the store is returned as unstored: the checkpoint is then trusted only in memory, until [Chain.CatchUp] succeeds.
+func (c *Chain) Accept(ctx context.Context, note, base *formats.Note, path [][]byte) (unstored, err error) {
 	if err := c.linkWithPath(note, base, path); err != nil {
-		return err
+		return nil, err
 	}
 	if err := c.link(ctx, note); err != nil {
-		return err
+		return nil, err
 	}
-	return c.save(ctx, note.Size)
+	if err = c.save(ctx, note.Size); !errors.Is(err, ErrStore) {
+		return nil, err
+	}
+	c.owed.Store(note.Size)
+	return err, nil
+}
+
+// CatchUp stores a checkpoint that could not be stored when it was accepted, if there is one.
+func (c *Chain) CatchUp(ctx context.Context) error {
+	if size := c.owed.Load(); size > 0 {
+		return c.save(ctx, size)
+	}
+	return nil
 }
 
 // linkWithPath uses the proof in the response, which suffices unless a concurrent call has advanced the chain.

@@ -58,7 +58,7 @@ func acceptConcurrently(t *testing.T, seed uint64, histories ...history) *[2]ato
 		time.Sleep(time.Duration(number%3) * 100 * time.Microsecond)
 		return histories[number%len(histories)].path(small, large), "node", nil
 	}})
-	if err := chain.Accept(t.Context(), histories[0].note(common), nil, nil); err != nil {
+	if _, err := chain.Accept(t.Context(), histories[0].note(common), nil, nil); err != nil {
 		t.Fatal(err)
 	}
 	var all sync.WaitGroup
@@ -69,7 +69,7 @@ func acceptConcurrently(t *testing.T, seed uint64, histories ...history) *[2]ato
 			for size := uint64(common + 1); size < length-20; size += 10 {
 				base, _ := chain.Newest()
 				note := h.note(size + random.Uint64N(20))
-				switch err := chain.Accept(t.Context(), note, base, h.path(base.Size, note.Size)); {
+				switch _, err := chain.Accept(t.Context(), note, base, h.path(base.Size, note.Size)); {
 				case err == nil:
 					accepted[branch].Add(1)
 				case len(histories) == 1 || !errors.As(err, new(*InconsistentError)):
@@ -98,15 +98,15 @@ func TestAProofThatIsOvertakenDoesNotLinkAFork(t *testing.T) {
 	base := left.note(common)
 	chain, _ = LoadChain("origin", Store{}, Source{Prove: func(ctx context.Context, small, large uint64) ([][]byte, string, error) {
 		// While this proof is in flight, a response advances the chain along the other history.
-		if err := chain.Accept(ctx, left.note(20), base, left.path(common, 20)); err != nil {
+		if _, err := chain.Accept(ctx, left.note(20), base, left.path(common, 20)); err != nil {
 			t.Error(err)
 		}
 		return right.path(small, large), "node", nil
 	}})
-	if err := chain.Accept(t.Context(), base, nil, nil); err != nil {
+	if _, err := chain.Accept(t.Context(), base, nil, nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := chain.Accept(t.Context(), right.note(30), nil, nil); !errors.As(err, new(*InconsistentError)) {
+	if _, err := chain.Accept(t.Context(), right.note(30), nil, nil); !errors.As(err, new(*InconsistentError)) {
 		t.Fatal(err)
 	}
 }

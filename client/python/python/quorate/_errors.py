@@ -108,7 +108,7 @@ class NotAgreedError(QuorateError):
 
 
 class TrustStoreError(QuorateError):
-    """The trust store cannot be read or written."""
+    """The trust store cannot be read or written. A write that raises this has changed nothing."""
 
 
 class ClosedError(QuorateError, RuntimeError):
