@@ -1245,7 +1245,12 @@ type ReadOptions struct {
 	// Number of these witnesses that must have cosigned.
 	MinWitnesses uint32 `protobuf:"varint,8,opt,name=min_witnesses,json=minWitnesses,proto3" json:"min_witnesses,omitempty"`
 	// Whether to include the commit time of each item.
-	Times         bool `protobuf:"varint,9,opt,name=times,proto3" json:"times,omitempty"`
+	Times bool `protobuf:"varint,9,opt,name=times,proto3" json:"times,omitempty"`
+	// For GetMany, Scan, History and GetTransaction: fail with reason "answer_too_large" instead of sending a response
+	// of more than this many bytes. History shortens its page first. 0 means the node's own limit.
+	MaxBytes uint32 `protobuf:"varint,10,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
+	// For GetMany: omit the values. `Item.state` still reports an erasure.
+	OmitValues    bool `protobuf:"varint,11,opt,name=omit_values,json=omitValues,proto3" json:"omit_values,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1350,6 +1355,20 @@ func (x *ReadOptions) GetMinWitnesses() uint32 {
 func (x *ReadOptions) GetTimes() bool {
 	if x != nil {
 		return x.Times
+	}
+	return false
+}
+
+func (x *ReadOptions) GetMaxBytes() uint32 {
+	if x != nil {
+		return x.MaxBytes
+	}
+	return 0
+}
+
+func (x *ReadOptions) GetOmitValues() bool {
+	if x != nil {
+		return x.OmitValues
 	}
 	return false
 }
@@ -4997,7 +5016,7 @@ const file_quorate_v1_ledger_proto_rawDesc = "" +
 	"\rCommitRefusal\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\x05R\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12/\n" +
-	"\x06detail\x18\x03 \x01(\v2\x17.quorate.v1.ErrorDetailR\x06detail\"\xc1\x02\n" +
+	"\x06detail\x18\x03 \x01(\v2\x17.quorate.v1.ErrorDetailR\x06detail\"\xff\x02\n" +
 	"\vReadOptions\x12$\n" +
 	"\flinearizable\x18\x01 \x01(\bH\x00R\flinearizable\x12*\n" +
 	"\x10max_staleness_ms\x18\x02 \x01(\x04H\x00R\x0emaxStalenessMs\x12\x13\n" +
@@ -5007,7 +5026,11 @@ const file_quorate_v1_ledger_proto_rawDesc = "" +
 	"\rmin_cosigners\x18\x06 \x01(\rR\fminCosigners\x12\x1c\n" +
 	"\twitnesses\x18\a \x03(\aR\twitnesses\x12#\n" +
 	"\rmin_witnesses\x18\b \x01(\rR\fminWitnesses\x12\x14\n" +
-	"\x05times\x18\t \x01(\bR\x05timesB\r\n" +
+	"\x05times\x18\t \x01(\bR\x05times\x12\x1b\n" +
+	"\tmax_bytes\x18\n" +
+	" \x01(\rR\bmaxBytes\x12\x1f\n" +
+	"\vomit_values\x18\v \x01(\bR\n" +
+	"omitValuesB\r\n" +
 	"\vconsistencyB\x05\n" +
 	"\x03_at\"i\n" +
 	"\n" +
