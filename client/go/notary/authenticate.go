@@ -116,6 +116,8 @@ func SignedBy(keyIDs ...string) Requirement {
 //   - it may be a package file, and no approval has stored which package it is;
 //   - the ledger may hold an untrust that an earlier release stored without its aliases;
 //   - a value has a JSON form that other clients may read differently.
+//
+// The error is also [ErrCannotDecide] if the records, alias entries and ranges of the artifact would take more than 256 MiB of memory.
 func Authenticate(ctx context.Context, ledger *quorate.Ledger, digest Digest, requirements ...Requirement) (*Record, error) {
 	return authenticate(ctx, ledger, Artifact{Digest: digest}, requirements)
 }

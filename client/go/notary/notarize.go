@@ -33,6 +33,8 @@ const (
 	reasonSignatureRequired = "admin_signature_required"
 )
 
+const reasonAnswerTooLarge = "answer_too_large"
+
 // Artifact is what [Notarize] records. Only the digest is required. For a file, start with [IdentifyFile].
 type Artifact struct {
 	Digest Digest
@@ -74,7 +76,8 @@ func Reason(text string) Option { return func(o *options) { o.reason = text } }
 //
 // If the artifact is unsupported, or untrusted under any identity, the error is [ErrRetrustRequired]. With [Retrust], lifting that
 // needs the role notary. Otherwise, the error is [ErrLiftDenied]. An advisory is never lifted, so [Authenticate] may still refuse the
-// artifact. A credential that is declared unsigned cannot notarize, and gets [quorate.ErrDenied].
+// artifact. A credential that is declared unsigned cannot notarize, and gets [quorate.ErrDenied]. The memory limit of
+// [Authenticate] applies.
 func Notarize(ctx context.Context, ledger *quorate.Ledger, artifact Artifact, opts ...Option) (*Notarized, error) {
 	var o options
 	for _, apply := range opts {

@@ -75,7 +75,7 @@ func (s *search) checkRanges(ctx context.Context) error {
 		for _, stated := range ranges {
 			exception := fmt.Sprintf("_privileged/notary/exception/%s/%s", s.digest, advisoryHash(stated.advisory))
 			isCertain := stated.isAll() && stated.limits == ""
-			if isCertain {
+			if _, isRead := s.view.current[exception]; isCertain && !isRead {
 				if err := s.view.readCurrent(ctx, []string{exception}); err != nil {
 					return err
 				}

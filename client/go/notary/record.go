@@ -113,8 +113,7 @@ var positionalFields = regexp.MustCompile(`^\s*\[\s*["\[]`)
 // isAmbiguous reports whether the other clients may be able to read a record or an alias entry that this package cannot read. They
 // also accept the fields as an array, and a status as an object. No client writes these forms.
 func isAmbiguous(value []byte) bool {
-	var status map[string]any
-	hasObjectStatus := decodeFields(withoutPythonisms(value), map[string]any{"Status": &status}, "Status")
+	hasObjectStatus := decodeFields(withoutPythonisms(value), map[string]any{"Status": &struct{}{}}, "Status")
 	mayBeTooDeep := bytes.Count(value, []byte("["))+bytes.Count(value, []byte("{")) > maxDecodedDepth
 	return positionalFields.Match(value) || hasObjectStatus || mayBeTooDeep
 }
@@ -256,10 +255,16 @@ type aliases struct {
 	Restated identityList `json:"restated,omitempty"`
 }
 
+// An entry that has listed more identities than this is unreadable.
+const maxIdentities = 65_536
+
+func (a aliases) count() int { return len(a.RefersTo) + len(a.KnownAs) }
+
 // parseAliases returns an empty entry and false if the value is unreadable.
 func parseAliases(value []byte) (entry aliases, ok bool) {
 	fields := map[string]any{"refers_to": &entry.RefersTo, "known_as": &entry.KnownAs, "restated": &entry.Restated}
-	if !decodeFields(value, fields, "refers_to", "known_as") {
+	// The other clients count the strings of a value in this way, before they decode it.
+	if bytes.Count(value, []byte(`"`)) > 2*maxIdentities || !decodeFields(value, fields, "refers_to", "known_as") {
 		return aliases{}, false
 	}
 	return entry, true
@@ -271,11 +276,16 @@ type identityList []identity
 func (l identityList) MarshalJSON() ([]byte, error) { return json.Marshal(append([]identity{}, l...)) }
 
 func (l *identityList) UnmarshalJSON(value []byte) error {
-	var texts []string
-	err := json.Unmarshal(value, &texts)
-	for _, text := range texts {
-		parsed, problem := parseIdentity(text)
-		*l, err = append(*l, parsed), errors.Join(err, problem)
+	var texts stringList
+	if err := json.Unmarshal(value, &texts); err != nil {
+		return err
 	}
-	return err
+	for _, text := range texts {
+		parsed, err := parseIdentity(text)
+		if err != nil {
+			return err
+		}
+		*l = append(*l, parsed)
+	}
+	return nil
 }

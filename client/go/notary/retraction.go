@@ -61,10 +61,19 @@ func newRetractions(history []quorate.Version) (*retractions, error) {
 }
 
 func (r *retractions) covers(transaction uint64) bool {
-	return slices.ContainsFunc(r.ofTransactions, func(decision retraction) bool {
+	_, isCovered := r.firstCoveredWith(transaction)
+	return isCovered
+}
+
+// firstCoveredWith returns the beginning of a retracted range of transactions that contains this one.
+func (r *retractions) firstCoveredWith(transaction uint64) (first uint64, ok bool) {
+	for _, decision := range r.ofTransactions {
 		position, isBound := slices.BinarySearch(decision.bounds, transaction)
-		return transaction < decision.index && (isBound || position%2 == 1)
-	})
+		if transaction < decision.index && (isBound || position%2 == 1) {
+			return decision.bounds[position-position%2], true
+		}
+	}
+	return 0, false
 }
 
 // coversFact reports whether a fact that arose at this log index was retracted afterwards.

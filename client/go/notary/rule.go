@@ -20,7 +20,9 @@ type search struct {
 	// untrustedAt is the log index of the last untrust under another identity, even if it was lifted since.
 	untrustedAt uint64
 
-	missing []string
+	missing map[string]bool
+	// room is negative if the search was abandoned.
+	room allowance
 	// damaged has the keys of the alias entries that are unreadable.
 	damaged []string
 	// ambiguity is an [ErrCannotDecide] if the other clients may read one of the values differently.
@@ -28,7 +30,7 @@ type search struct {
 }
 
 func (v *view) newSearch(digest Digest) *search {
-	return &search{view: v, digest: digest, withdrawal: VerdictError{Verdict: Trusted}}
+	return &search{view: v, digest: digest, withdrawal: VerdictError{Verdict: Trusted}, missing: map[string]bool{}, room: v.room}
 }
 
 func (v *view) search(digest Digest) *search {
@@ -45,10 +47,10 @@ func (v *view) search(digest Digest) *search {
 	for _, subject := range append([]identity{own}, s.readAliases(own).RefersTo...) {
 		s.identities = append(s.identities, subject)
 		if subject.kind != commitKind {
-			s.identities = append(s.identities, s.readRecord(subject.key).links...)
+			s.identities = append(s.identities, s.follow(s.readRecord(subject.key).links, identitySize)...)
 		}
 		if subject.kind == digestKind {
-			s.identities = append(s.identities, s.readAliases(subject).KnownAs...)
+			s.identities = append(s.identities, s.follow(s.readAliases(subject).KnownAs, identitySize)...)
 		}
 	}
 	// The first of equally severe withdrawals decides, so this is the order of the command line.
@@ -57,6 +59,14 @@ func (v *view) search(digest Digest) *search {
 		s.check(identity)
 	}
 	return s
+}
+
+// follow passes on stored aliases, each of which has this cost, until the search has no room left.
+func (s *search) follow(stored []identity, cost int) []identity {
+	if s.room = max(s.room-allowance(cost*len(stored)), -1); s.room < 0 {
+		return nil
+	}
+	return stored
 }
 
 // result returns the verdict over all identities, which may be Trusted, and why.
@@ -74,7 +84,7 @@ func (s *search) result() *VerdictError {
 // check looks at the record of an identity, and at those of its other spellings.
 func (s *search) check(checked identity) {
 	s.checkRecord(checked)
-	for _, other := range s.readAliases(checked).RefersTo {
+	for _, other := range s.follow(s.readAliases(checked).RefersTo, stepSize) {
 		switch {
 		case checked.kind == packageKind && other.kind == packageKind && !checked.url.Matches(other.url):
 		case checked.kind == digestKind && other.kind == digestKind:
@@ -109,7 +119,7 @@ func (s *search) withdraw(as identity, withdrawal VerdictError) {
 func (s *search) readRecord(digest Digest) *recordState {
 	state, ok := s.view.records[digest]
 	if !ok {
-		s.missing = append(s.missing, digest.String())
+		s.missing[digest.String()] = true
 		return &recordState{status: Unknown}
 	}
 	s.ambiguity = cmp.Or(s.ambiguity, state.ambiguity)
@@ -120,13 +130,13 @@ func (s *search) readAliases(of identity) aliases {
 	key := of.aliasKey()
 	state, ok := s.view.aliases[key]
 	if !ok {
-		s.missing = append(s.missing, key)
+		s.missing[key] = true
 		return aliases{}
 	}
 	s.ambiguity = cmp.Or(s.ambiguity, state.ambiguity)
 	// The entry may have pointed to an untrust.
 	if state.isDamaged {
-		s.withdraw(of, VerdictError{Verdict: Invalid, Reason: "the alias entry " + key + " was erased or overwritten"})
+		s.withdraw(of, VerdictError{Verdict: Invalid, Reason: "the alias entry " + key + " was erased or overwritten, or lists too many identities"})
 		s.damaged = append(s.damaged, key)
 	}
 	return state.aliases

@@ -138,7 +138,8 @@ func (r *recordState) reason() string {
 type aliasState struct {
 	// aliases has everything that its values have listed.
 	aliases
-	// isDamaged reports that a value was erased, or overwritten with something else. Only a lift ends that.
+	// isDamaged reports that a value was erased, or overwritten with something else. Only a lift ends that. It also reports that
+	// the entry has listed too many identities, which only a retraction ends.
 	isDamaged bool
 	ambiguity error
 }
@@ -172,9 +173,20 @@ func newAliasState(key string, history []quorate.Version, retracted *retractions
 			}
 		}
 		previous = entry
+		if state.count() > 2*maxIdentities && state.deduplicate() > maxIdentities {
+			break
+		}
 	}
-	state.RefersTo, state.KnownAs = distinct(state.RefersTo), distinct(state.KnownAs)
+	if state.deduplicate() > maxIdentities {
+		return &aliasState{isDamaged: true}
+	}
 	return state
+}
+
+// deduplicate returns the number of identities that remain.
+func (a *aliasState) deduplicate() int {
+	a.RefersTo, a.KnownAs = distinct(a.RefersTo), distinct(a.KnownAs)
+	return a.count()
 }
 
 // erasedAt returns the place of a value's erasure in its own log, or 0. An erasure through a trail follows the whole ledger.

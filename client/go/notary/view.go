@@ -1,26 +1,32 @@
 package notary
 
 import (
+	"cmp"
 	"context"
+	"iter"
+	"maps"
 	"slices"
 
 	quorate "github.com/quorate/quorate/client/go"
 )
 
 const (
-	// keysPerRead keeps a response within the message limit even if alias entries are large.
+	// keysPerRead keeps a response within the message limit unless the values are unusually large.
 	keysPerRead = 100
 	// maxPageSize is the largest page that a node sends.
 	maxPageSize = 1000
+	// Skipping the rest of a retracted run discards a page, so it pays only once the run has been this long.
+	minSkippedBytes = 1 << 20
 )
 
 // view is the part of a ledger that has been read.
 type view struct {
 	ledger *quorate.Ledger
 	opts   []quorate.ReadOption
+	room   allowance
 
 	current map[string]quorate.Entry
-	// histories has the writes of each key, oldest first.
+	// histories has the writes of each key that a [sieve] keeps, oldest first.
 	histories   map[string][]quorate.Version
 	retractions *retractions
 	records     map[Digest]*recordState
@@ -33,6 +39,7 @@ func newView(ledger *quorate.Ledger, opts ...quorate.ReadOption) *view {
 	return &view{
 		ledger: ledger, opts: opts, current: map[string]quorate.Entry{}, histories: map[string][]quorate.Version{},
 		records: map[Digest]*recordState{}, aliases: map[string]*aliasState{}, unmarked: map[uint64]quorate.Authority{},
+		room: allowance(maxMemory), retractions: &retractions{},
 	}
 }
 
@@ -56,10 +63,13 @@ func (v *view) begin(ctx context.Context, digest Digest, others ...string) (err 
 func (v *view) judge(ctx context.Context, digest Digest) (*search, error) {
 	for {
 		s := v.search(digest)
+		if s.room < 0 {
+			return nil, errTooLarge
+		}
 		if len(s.missing) == 0 {
 			return s, s.ambiguity
 		}
-		keys := slices.Compact(slices.Sorted(slices.Values(s.missing)))
+		keys := slices.Sorted(maps.Keys(s.missing))
 		if err := v.readCurrent(ctx, keys); err != nil {
 			return nil, err
 		}
@@ -70,14 +80,23 @@ func (v *view) judge(ctx context.Context, digest Digest) (*search, error) {
 }
 
 func (v *view) readCurrent(ctx context.Context, keys []string) error {
-	for batch := range slices.Chunk(keys, keysPerRead) {
+	for size := keysPerRead; len(keys) > 0; {
+		batch := keys[:min(size, len(keys))]
 		entries, err := v.ledger.GetMany(ctx, batch, v.opts...)
+		if rejection(err) == reasonAnswerTooLarge && len(batch) > 1 {
+			size = len(batch) / 2
+			continue
+		}
 		if err != nil {
 			return err
 		}
 		for _, entry := range entries {
+			if err := v.room.hold(&entry); err != nil {
+				return err
+			}
 			v.current[entry.Key] = entry
 		}
+		keys, size = keys[len(batch):], min(2*size, keysPerRead)
 	}
 	return nil
 }
@@ -92,8 +111,11 @@ func (v *view) interpret(ctx context.Context, keys []string) error {
 		v.histories[key] = history
 		if digest, isRecord := fromHex(key); isRecord {
 			v.records[digest] = newRecordState(digest, history, v.current[key], v.retractions)
-		} else {
-			v.aliases[key] = newAliasState(key, history, v.retractions)
+			continue
+		}
+		v.aliases[key] = newAliasState(key, history, v.retractions)
+		if err := v.room.take(identitySize * v.aliases[key].count()); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -111,7 +133,7 @@ func (v *view) readResolved(ctx context.Context, current quorate.Entry) ([]quora
 		return write.State != quorate.Deleted && !isReadable
 	}
 	// An alias counts from any writer. Only the reset of a damaged entry needs authority.
-	if _, isRecord := fromHex(current.Key); !isRecord && !slices.ContainsFunc(history, isDamage) {
+	if _, isRecord := fromHex(current.Key); !isRecord && !slices.ContainsFunc(v.retractions.remaining(history), isDamage) {
 		return history, nil
 	}
 	for i, write := range history {
@@ -148,21 +170,47 @@ func (v *view) readHistories(ctx context.Context, keys []string) (err error) {
 	return nil
 }
 
-// readHistory returns the writes of a key up to this state, oldest first.
+// readHistory returns the writes of a key up to this state that a [sieve] keeps, oldest first. The newest is always among them.
 func (v *view) readHistory(ctx context.Context, current quorate.Entry) (history []quorate.Version, err error) {
-	switch {
-	case current.State == quorate.NeverWritten:
+	if current.State == quorate.NeverWritten {
 		return nil, nil
-	case current.Revision == 1 && current.Exists():
-		// A first write has nothing to lift, so it does not matter whether it is an amendment.
-		return []quorate.Version{{Entry: current}}, nil
 	}
-	for write, err := range v.ledger.Versions(ctx, current.Key, quorate.AsOf(current.Index), quorate.PageSize(maxPageSize)) {
-		if err != nil {
-			return nil, err
+	writes := v.versions(ctx, current.Key, current.Index)
+	if current.Revision == 1 && current.Exists() {
+		// A first write has nothing to lift, so it does not matter whether it is an amendment.
+		writes = func(yield func(quorate.Version, error) bool) { yield(quorate.Version{Entry: current}, nil) }
+	}
+	s := sieve{view: v, copied: map[sbom]bool{}}
+	for writes != nil {
+		unread, discarded := writes, 0
+		writes = nil
+		for write, err := range unread {
+			if err != nil {
+				return nil, err
+			}
+			isKept := s.keeps(write)
+			if isKept {
+				discarded = 0
+			} else {
+				discarded, write.Value = discarded+entrySize+len(write.Value), nil
+			}
+			if isKept || len(history) == 0 {
+				if err := cmp.Or(v.room.hold(&write.Entry), v.room.take(decodedSize(write.Key, write.Value))); err != nil {
+					return nil, err
+				}
+				history = append(history, write)
+			}
+			if first, ok := s.skipsTo(write.Index); ok && discarded >= minSkippedBytes && write.Revision > 1 {
+				writes = v.versions(ctx, current.Key, first-1)
+				break
+			}
 		}
-		history = append(history, write)
 	}
 	slices.Reverse(history)
 	return history, nil
+}
+
+// versions lists the writes of a key up to a log index, newest first.
+func (v *view) versions(ctx context.Context, key string, index uint64) iter.Seq2[quorate.Version, error] {
+	return v.ledger.Versions(ctx, key, quorate.AsOf(index), quorate.PageSize(maxPageSize))
 }
