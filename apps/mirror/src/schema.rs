@@ -157,6 +157,8 @@ pub(crate) const TERMS: Table =
 
 pub(crate) const INDEX_TABLES: [Table; 4] = [INDEX_STATUS, OUTLINES, IDENTITIES, TERMS];
 
+const COMPONENTS_BY_NAME: &str = "sbom_components_by_name ON sbom_components (index_name)";
+
 /// Selects the events whose value is not JSON.
 pub(crate) const IS_NOT_JSON: &str = "stream IS NOT NULL AND is_json = 0";
 
@@ -234,7 +236,7 @@ impl Dialect {
             "operations_by_time ON operations (time)",
             "operations_of_notary ON operations (log_index) WHERE notary IS NOT NULL",
             &format!("operations_unaccounted ON operations (log_index) WHERE {IS_UNACCOUNTED}"),
-            "sbom_components_by_name ON sbom_components (index_name)",
+            COMPONENTS_BY_NAME,
         ];
         let added = [
             // These two serve the queries that name a log index but no ledger.
@@ -244,6 +246,13 @@ impl Dialect {
         ];
         let indexes = always.iter().chain(added.iter().filter(|_| format != Format::SingleLedger));
         indexes.map(|index| format!("CREATE INDEX IF NOT EXISTS {index};\n")).collect()
+    }
+
+    /// The statements that drop the index of the components' names before a new copy is filled, and that create it if it is missing.
+    /// Its entries arrive in random order, so each batch would rewrite most of it once it outgrows SQLite's cache.
+    pub(crate) fn postpone_index(self) -> Option<(&'static str, String)> {
+        let create = format!("CREATE INDEX IF NOT EXISTS {COMPONENTS_BY_NAME}");
+        (self == Self::Sqlite).then_some(("DROP INDEX IF EXISTS sbom_components_by_name", create))
     }
 
     /// The assignments with which an erasure clears a row of `operations`.

@@ -102,6 +102,10 @@ impl Mirror {
         // The flag was committed with the erasures, so a crash before this point only postpones the purge. A missing archive can
         // stay missing, and must not postpone it.
         let may_purge = matches!(copied, Ok(_) | Err(Error::Archive { .. }));
+        // This also completes a copy whose first update was interrupted.
+        if may_purge && let Some((_, create)) = self.database.dialect().postpone_index() {
+            self.database.run(&create).await?;
+        }
         if may_purge && run.inventory.needs_purge && self.database.purge()? {
             self.database.run("UPDATE copy_status SET needs_purge = 0").await?;
             run.inventory.needs_purge = false;
@@ -232,6 +236,11 @@ impl Mirror {
         let (goal, mut status) = (certified.checkpoint(), run.inventory.status(ledger.name()));
         if status.tree.size() == goal.size {
             return Ok(());
+        }
+        if run.inventory.size().get() == 0
+            && let Some((drop, _)) = self.database.dialect().postpone_index()
+        {
+            self.database.run(drop).await?;
         }
         let (sender, mut batches) = mpsc::channel(1);
         let range = (status.tree.size().next_index(), goal.size.next_index());

@@ -67,7 +67,9 @@ impl Indexed {
         let (kind, artifacts) = match FileContent::of(file, bytes, || sbom) {
             FileContent::Sbom { components, .. } => (DocumentKind::Sbom, components),
             FileContent::Other(_) => (DocumentKind::Other, Vec::new()),
-            FileContent::Unparsable(_) | FileContent::Changed => (DocumentKind::Unparsable, Vec::new()),
+            FileContent::Unparsable(_) | FileContent::TooLarge(_) | FileContent::Changed => {
+                (DocumentKind::Unparsable, Vec::new())
+            }
         };
         let dependencies =
             if artifacts.is_empty() { Dependencies::default() } else { Dependencies::read(bytes) };

@@ -38,3 +38,20 @@ async fn a_search_stores_a_shared_component_once() {
         |file| Connection::open(sample.path(file)).unwrap().query_row(query, [], |row| row.get::<_, i64>(0));
     assert_eq!(["artifacts.db", "copy.db"].map(|file| rows(file).unwrap()), [4, 4 + 6]);
 }
+
+#[tokio::test]
+async fn a_new_copy_indexes_its_components_after_it_is_filled() {
+    let sample = Sample::empty().await;
+    sample.notarize_with_sbom().await;
+    let has_index = || {
+        let copy = Connection::open(sample.path("copy.db")).unwrap();
+        copy.prepare("SELECT * FROM sbom_components INDEXED BY sbom_components_by_name WHERE index_name = ''")
+            .is_ok()
+    };
+    for is_new in [true, false] {
+        let mut copy = sample.open("copy.db").await;
+        copy.update(&sample.ledger, &|_, _| assert_eq!(has_index(), !is_new)).await.unwrap();
+        assert!(has_index());
+        sample.commit(Transaction::new().put("later", "value")).await;
+    }
+}
