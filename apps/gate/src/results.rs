@@ -33,7 +33,11 @@ impl Results {
         if self.is_just_before(self.proven_at(artifact), proven_at) {
             return Ok(());
         }
-        // The file gets its name only after its time, so that a crash cannot make a result look younger.
+        // A new file for each of hundreds of results would fill the journal, which delays the next sync of the trust store.
+        if fs::File::open(self.path(artifact)).and_then(|file| file.set_modified(proven_at)).is_ok() {
+            return Ok(());
+        }
+        // A new file gets its name only after its time, so that a crash cannot make a result look younger.
         let begin = || Draft::new(&self.path(artifact), Readers::Owner);
         let draft = begin().or_else(|_| {
             quorate_files::create_dir(&self.directory, Readers::Owner)?;
@@ -102,6 +106,7 @@ mod tests {
         let [old, new] = [1, 2].map(|byte| Hash::new([byte; 32]));
         results.forget(old).unwrap();
         results.allow(old, at(10)).unwrap();
+        results.allow(new, at(5)).unwrap();
         results.allow(new, at(50)).unwrap();
         assert_eq!([9, 10, 70, 71].map(|now| results.is_allowed(old, at(now))), [false, true, true, false]);
         results.prune(at(71));
