@@ -8,8 +8,8 @@ import urllib.parse
 from etcd import build
 from growth_bench import Bench, cyclonedx, digest, expect
 
-# The most artifacts whose records fit into one request of the JSON API, with a margin.
-PER_REQUEST = 1_000
+# The most artifacts in one request of the JSON API.
+PER_REQUEST = 500
 
 
 def pages(bench: Bench, path: str) -> int:
