@@ -5,6 +5,7 @@ use std::fmt;
 use quorate_core::hash::Hash;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
+use crate::allowance::Heap;
 use crate::package::Package;
 
 /// One identity of an artifact.
@@ -64,6 +65,16 @@ impl Identity {
             .into_iter()
             .chain(package.commit_id().and_then(Self::commit))
             .collect()
+    }
+}
+
+impl Heap for Identity {
+    fn heap(&self) -> usize {
+        match self {
+            Self::Digest(_) => 0,
+            Self::Package(package) => package.heap(),
+            Self::Commit(id) => id.heap(),
+        }
     }
 }
 

@@ -7,13 +7,16 @@
 //! 3. [`evaluate`] applies a [`GatePolicy`] to the profile, and returns a [`Decision`].
 #![deny(missing_docs)]
 
+pub mod allowance;
 mod artifact;
 pub mod authorship;
 pub mod commit;
 pub mod gate;
 pub mod hash_list;
 mod identity;
+mod metadata;
 mod package;
+mod pointers;
 mod predicate;
 mod python_json;
 mod record;

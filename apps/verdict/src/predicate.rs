@@ -2,10 +2,9 @@
 //!
 //! Nothing here is verified. A statement counts for an artifact only once its signer or author is known.
 
-use quorate_core::text::restore;
-use serde_json::Value;
-
-use crate::sbom::decode_payload;
+use crate::allowance::{self, Limit};
+use crate::pointers::Selection;
+use crate::sbom::SbomError;
 
 const SUMMARY: &str = "https://slsa.dev/verification_summary";
 const TEST_RESULT: &str = "https://in-toto.io/attestation/test-result";
@@ -13,13 +12,21 @@ pub(crate) const PROVENANCE: &str = "https://slsa.dev/provenance";
 
 /// Where builders state the source that they were asked to build. Resolved dependencies are not used, because they also list
 /// the repositories of tools.
-const SOURCES: [&str; 5] = [
-    "/buildDefinition/externalParameters/workflow/repository",
-    "/buildDefinition/externalParameters/source",
-    "/buildDefinition/externalParameters/source/uri",
-    "/buildDefinition/externalParameters/configSource/uri",
-    "/invocation/configSource/uri",
+const SOURCES: &[&str] = &[
+    "/predicate/buildDefinition/externalParameters/workflow/repository",
+    "/predicate/buildDefinition/externalParameters/source",
+    "/predicate/buildDefinition/externalParameters/source/uri",
+    "/predicate/buildDefinition/externalParameters/configSource/uri",
+    "/predicate/invocation/configSource/uri",
 ];
+const REFS: &[&str] = &["/predicate/buildDefinition/externalParameters/workflow/ref"];
+const BUILDERS: &[&str] = &["/predicate/runDetails/builder/id", "/predicate/builder/id"];
+const FAILED_TESTS: &str = "/predicate/failedTests";
+// Some clients write the field names of the .proto files.
+const PAYLOADS: &[&str] = &["/dsseEnvelope/payload", "/dsse_envelope/payload", "/payload"];
+const TYPES: &[&str] = &["/predicateType", "/predicate_type"];
+const RESULTS: &[&str] =
+    &["/predicate/verificationResult", "/predicate/verification_result", "/predicate/result"];
 
 /// The predicate of an attestation.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -39,24 +46,29 @@ pub struct Predicate {
 impl Predicate {
     /// Reads an in-toto statement, a DSSE envelope or a Sigstore bundle. Returns `None` for anything else.
     pub fn of(document: &[u8]) -> Option<Self> {
-        let mut statement: Value = serde_json::from_slice(&restore(document)).ok()?;
-        // Some clients write the field names of the .proto files.
-        if let Some(payload) =
-            text(&statement, &["/dsseEnvelope/payload", "/dsse_envelope/payload", "/payload"])
-        {
-            statement = serde_json::from_slice(&restore(&decode_payload(payload).ok()?)).ok()?;
-        }
-        let kind = text(&statement, &["/predicateType", "/predicate_type"])?;
-        let predicate = &statement["predicate"];
-        let (repository, in_source) = text(predicate, &SOURCES).map(split_source).unzip();
-        let git_ref =
-            text(predicate, &["/buildDefinition/externalParameters/workflow/ref"]).or(in_source.flatten());
+        allowance::within(document.len(), || {
+            let pointers = [SOURCES, REFS, BUILDERS, &[FAILED_TESTS], PAYLOADS, TYPES, RESULTS].concat();
+            let text = allowance::read_text::<SbomError>(document).ok()?;
+            let outer = Selection::read(&text, &pointers).ok()?;
+            let Some(payload) = outer.text(PAYLOADS) else { return Self::in_statement(&outer) };
+            let payload = allowance::decode_base64(payload).ok()?;
+            let text = allowance::read_text::<SbomError>(&payload).ok()?;
+            Self::in_statement(&Selection::read(&text, &pointers).ok()?)
+        })
+        .ok()?
+    }
+
+    fn in_statement(statement: &Selection<'_>) -> Option<Self> {
+        // A value that is too long counts as absent, so it meets no requirement.
+        let copy = |text: &str| (text.len() <= Limit::FIELD).then(|| text.to_owned());
+        let kind = statement.text(TYPES)?;
+        let (repository, in_source) = statement.text(SOURCES).map(split_source).unzip();
         Some(Self {
-            kind: kind.to_owned(),
-            failure: failure(kind, predicate),
-            repository: repository.map(str::to_owned),
-            git_ref: git_ref.map(str::to_owned),
-            builder: text(predicate, &["/runDetails/builder/id", "/builder/id"]).map(str::to_owned),
+            kind: copy(kind)?,
+            failure: failure(kind, statement),
+            repository: repository.and_then(copy),
+            git_ref: statement.text(REFS).or(in_source.flatten()).and_then(copy),
+            builder: statement.text(BUILDERS).and_then(copy),
         })
     }
 }
@@ -81,14 +93,14 @@ pub(crate) fn split_source(uri: &str) -> (&str, Option<&str>) {
     (repository.strip_suffix(".git").unwrap_or(repository), git_ref)
 }
 
-fn failure(kind: &str, predicate: &Value) -> Option<String> {
-    let result = text(predicate, &["/verificationResult", "/verification_result", "/result"]);
+fn failure(kind: &str, statement: &Selection<'_>) -> Option<String> {
+    let result = statement.text(RESULTS);
     let is_any =
         |words: &[&str]| result.is_some_and(|it| words.iter().any(|word| it.eq_ignore_ascii_case(word)));
     let has_failed = if is_of_type(kind, SUMMARY) {
         !is_any(&["PASSED"])
     } else if is_of_type(kind, TEST_RESULT) {
-        if predicate["failedTests"].as_array().is_some_and(|tests| !tests.is_empty()) {
+        if statement.has_items(FAILED_TESTS) {
             return Some("failed tests".to_owned());
         }
         !is_any(&["PASSED", "WARNED"])
@@ -98,14 +110,9 @@ fn failure(kind: &str, predicate: &Value) -> Option<String> {
     has_failed.then(|| result.map_or_else(|| "no result".to_owned(), |it| it.chars().take(40).collect()))
 }
 
-/// The first of these JSON pointers that leads to a string.
-fn text<'a>(value: &'a Value, pointers: &[&str]) -> Option<&'a str> {
-    pointers.iter().find_map(|pointer| value.pointer(pointer)?.as_str())
-}
-
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 
@@ -128,6 +135,20 @@ mod tests {
         ] {
             assert_eq!(read(kind, &predicate).failure.as_deref(), expected, "{kind} {predicate}");
         }
+    }
+
+    #[test]
+    fn the_last_of_repeated_members_counts_and_the_rest_of_a_statement_takes_no_memory() {
+        let junk = r#"{"":0},"#.repeat(50_000);
+        let text = format!(
+            r#"{{"predicateType": "t", "predicate": {{"builder": {{"id": "first"}}}},
+                "predicate": {{"result": "ok", "result": "fail", "runDetails": [{junk}0], "x": [{junk}0]}}}}"#
+        );
+        let read = || allowance::spend(Limit::MEMORY - 1_000).map(|()| Predicate::of(text.as_bytes()));
+        let predicate = allowance::within(text.len(), read).unwrap().unwrap().unwrap();
+        assert_eq!((predicate.builder, predicate.failure.as_deref()), (None, Some("fail")));
+        let long = json!({"builder": {"id": "b".repeat(Limit::FIELD + 1)}});
+        assert_eq!(self::read(PROVENANCE, &long).builder, None);
     }
 
     #[test]

@@ -21,6 +21,7 @@ use quorate_core::receipt::{self, NamedBy};
 use quorate_keys::registry::SBOM;
 use serde::{Deserialize, Serialize};
 
+use crate::allowance::Scalar;
 use crate::artifact::{Artifact, Kind, PURL};
 use crate::identity::Identity;
 use crate::package::Package;
@@ -52,13 +53,25 @@ impl Status {
 }
 
 /// The size of an artifact.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub enum Size {
     /// A number of bytes.
     Bytes(u64),
     /// A formatted size, such as `2.62 KB`.
     Text(String),
+}
+
+/// The derived implementation would first copy a value of any shape.
+impl<'de> Deserialize<'de> for Size {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let size = match Scalar::deserialize(deserializer)? {
+            Scalar::Text(text) => Some(Self::Text(text)),
+            Scalar::Number(number) => number.as_u64().map(Self::Bytes),
+            Scalar::Other => None,
+        };
+        size.ok_or_else(|| serde::de::Error::custom("expected a number of bytes or a string"))
+    }
 }
 
 impl fmt::Display for Size {
@@ -85,8 +98,9 @@ pub struct Record {
     /// The claimed signer; empty if there is none.
     #[serde(default)]
     pub signer: String,
-    /// Attributes that were detected or supplied by the writer.
-    #[serde(default)]
+    /// Attributes that were detected or supplied by the writer. Lists and objects that take more than 4 MiB of memory in total are
+    /// read as `null`.
+    #[serde(default, deserialize_with = "crate::metadata::read")]
     pub metadata: BTreeMap<String, serde_json::Value>,
     /// The status that this record assigns.
     #[serde(default)]
@@ -208,6 +222,11 @@ impl Record {
             Some(StoredFile { prefix: SBOM.directory(), sha256, size })
         };
         (1..).map_while(named).collect()
+    }
+
+    /// The [listing](crate::rule::listing_of) that the writer claims for one of its SBOMs.
+    pub(crate) fn sbom_listing(&self, number: usize) -> Option<Hash> {
+        Hash::from_hex(self.metadata.get(&Self::sbom_attribute(number, "listing"))?.as_str()?).ok()
     }
 
     /// The name of the metadata that holds a field of an SBOM. Numbers start at 1.

@@ -1,5 +1,6 @@
 //! Sigstore bundles, of versions 0.1 to 0.3.
 
+use quorate_client::Bytes;
 use quorate_core::hash::Hash;
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -26,7 +27,7 @@ pub struct Bundle {
     pub(crate) media_type: String,
     pub(crate) content: Content,
     /// The envelope as it was written; empty for a message signature.
-    pub(crate) envelope_json: Vec<u8>,
+    pub(crate) envelope_json: Bytes,
     /// The signer's certificate in DER.
     pub(crate) certificate: Option<Vec<u8>>,
     pub(crate) log_entries: Vec<LogEntry>,
@@ -91,11 +92,12 @@ pub(crate) struct Note {
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Wire {
+struct Wire<'a> {
     media_type: String,
     verification_material: Material,
     message_signature: Option<MessageSignature>,
-    dsse_envelope: Option<Box<RawValue>>,
+    #[serde(borrow)]
+    dsse_envelope: Option<&'a RawValue>,
 }
 
 #[derive(Default, Deserialize)]
@@ -145,7 +147,12 @@ impl Bundle {
     }
 
     pub(crate) fn parse(text: &[u8]) -> Result<Self, Error> {
-        let wire: Wire = json::parse(WHAT, text)?;
+        json::within(WHAT, text.len(), || Self::parse_shared(&Bytes::copy_from_slice(text)))
+    }
+
+    /// The result refers to `text` instead of copying the envelope.
+    pub(super) fn parse_shared(text: &Bytes) -> Result<Self, Error> {
+        let wire: Wire<'_> = json::parse(WHAT, text)?;
         if !wire.media_type.starts_with(MEDIA_TYPE_PREFIX) {
             return Err(Error::invalid(
                 WHAT,
@@ -166,7 +173,10 @@ impl Bundle {
         Ok(Self {
             media_type: wire.media_type,
             content,
-            envelope_json: wire.dsse_envelope.map(|envelope| envelope.get().into()).unwrap_or_default(),
+            envelope_json: wire
+                .dsse_envelope
+                .map(|envelope| text.slice_ref(envelope.get().as_bytes()))
+                .unwrap_or_default(),
             certificate: certificate.map(|der| der.bytes.0),
             log_entries: tlog_entries.unwrap_or_default(),
             timestamps: timestamps.map(|it| it.signed_timestamp).collect(),

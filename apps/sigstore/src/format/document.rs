@@ -1,8 +1,11 @@
 //! The files in which attestations are distributed.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use quorate_client::Bytes;
 use quorate_core::text::restore;
+use quorate_verdict::{Sbom, SbomError, allowance};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
@@ -29,7 +32,7 @@ pub enum Format {
 /// One in-toto statement with its original bytes. Its signatures have not been verified.
 #[derive(Debug, Clone)]
 pub struct Document {
-    pub(crate) bytes: Vec<u8>,
+    pub(crate) bytes: Bytes,
     pub(crate) statement: Statement,
     pub(crate) envelope: Option<Envelope>,
     pub(crate) bundle: Option<Bundle>,
@@ -42,10 +45,14 @@ impl Document {
     pub fn parse_all(file: Vec<u8>) -> Result<Vec<Self>, Error> {
         let (text, mut documents) = (restore(&file), Vec::new());
         let values = json::split(WHAT, &text)?;
-        for value in &values {
+        let is_single = values.len() == 1;
+        for value in values {
             match published::bundles(value)? {
                 Some(bundles) => documents.extend(bundles),
-                None if values.len() == 1 => return Ok(vec![Self::parse(file)?]),
+                None if is_single => {
+                    drop(text);
+                    return Ok(vec![Self::parse(file)?]);
+                }
                 None => documents.push(value.to_vec()),
             }
         }
@@ -53,32 +60,54 @@ impl Document {
     }
 
     pub(crate) fn parse(bytes: Vec<u8>) -> Result<Self, Error> {
-        let text = restore(&bytes);
-        let fields: BTreeMap<String, IgnoredAny> = json::parse(WHAT, &text)?;
-        let (envelope, bundle) =
-            match ["subject", "payload", "verificationMaterial"].map(|field| fields.contains_key(field)) {
-                [true, false, false] => (None, None),
-                [false, true, false] => (Some(json::parse("envelope", &text)?), None),
-                [false, false, true] => {
-                    let bundle = Bundle::parse(&text)?;
-                    let Content::Envelope(envelope) = &bundle.content else {
-                        return Err(Error::invalid(
-                            WHAT,
-                            "this bundle holds a signature of a file, not an in-toto statement",
-                        ));
-                    };
-                    (Some(envelope.clone()), Some(bundle))
-                }
-                // With the fields of two formats, another tool could read a statement other than the one verified here.
-                _ => {
+        json::within(WHAT, bytes.len(), || Self::read(bytes.into()))
+    }
+
+    fn read(bytes: Bytes) -> Result<Self, Error> {
+        let text = match allowance::restore(&bytes).map_err(json::exceeded(WHAT))? {
+            Cow::Borrowed(text) => bytes.slice_ref(text),
+            Cow::Owned(text) => text.into(),
+        };
+        let has_fields = allowance::keep(|| {
+            let fields: BTreeMap<String, IgnoredAny> = json::parse(WHAT, &text)?;
+            Ok::<_, Error>(
+                ["subject", "payload", "verificationMaterial"].map(|field| fields.contains_key(field)),
+            )
+        })?;
+        let (statement, envelope, bundle) = match has_fields {
+            [true, false, false] => (Statement::parse(&text)?, None, None),
+            [false, true, false] => {
+                let envelope = json::parse("envelope", &text)?;
+                (Statement::in_envelope(&envelope)?, Some(envelope), None)
+            }
+            [false, false, true] => {
+                let bundle = Bundle::parse_shared(&text)?;
+                let Content::Envelope(envelope) = &bundle.content else {
                     return Err(Error::invalid(
                         WHAT,
-                        "expected an in-toto statement, a DSSE envelope or a Sigstore bundle",
+                        "this bundle holds a signature of a file, not an in-toto statement",
                     ));
-                }
-            };
-        let statement = envelope.as_ref().map_or_else(|| Statement::parse(&text), Statement::in_envelope)?;
+                };
+                (Statement::in_envelope(envelope)?, Some(envelope.clone()), Some(bundle))
+            }
+            // With the fields of two formats, another tool could read a statement other than the one verified here.
+            _ => {
+                return Err(Error::invalid(
+                    WHAT,
+                    "expected an in-toto statement, a DSSE envelope or a Sigstore bundle",
+                ));
+            }
+        };
+        allowance::require_small_result().map_err(json::exceeded(WHAT))?;
         Ok(Self { bytes, statement, envelope, bundle })
+    }
+
+    /// Fails if a verdict would refuse the document's subjects because it exceeds a limit of SBOMs.
+    pub(crate) fn check_limits(&self) -> Result<(), Error> {
+        match Sbom::parse(&self.bytes) {
+            Err(SbomError::Limit(limit)) => Err(Error::invalid(WHAT, limit)),
+            _ => Ok(()),
+        }
     }
 
     /// The document exactly as it was given, or the bundle to which it was converted.

@@ -1,6 +1,8 @@
 //! DSSE envelopes.
 
-use serde::Deserialize;
+use std::sync::Arc;
+
+use serde::{Deserialize, Deserializer};
 
 use super::json::Base64;
 use crate::error::Error;
@@ -10,15 +12,22 @@ pub(crate) const MAX_SIGNATURES: usize = 10;
 
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct Envelope {
-    pub(crate) payload: Base64,
+    /// Shared, because a document and its bundle both have the envelope.
+    #[serde(deserialize_with = "shared")]
+    pub(crate) payload: Arc<Base64>,
     #[serde(rename = "payloadType", alias = "payload_type")]
     pub(crate) payload_type: String,
-    signatures: Option<Vec<Signature>>,
+    #[serde(default, deserialize_with = "shared")]
+    signatures: Arc<Option<Vec<Signature>>>,
 }
 
 #[derive(Debug, Clone, Deserialize)]
 struct Signature {
     sig: Base64,
+}
+
+fn shared<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Arc<T>, D::Error> {
+    T::deserialize(deserializer).map(Arc::new)
 }
 
 impl Envelope {

@@ -50,6 +50,7 @@ struct Pep740 {
 #[derive(Deserialize)]
 struct Pep740Material {
     certificate: Base64,
+    #[serde(deserialize_with = "json::tree")]
     transparency_entries: Vec<Value>,
 }
 
@@ -76,7 +77,7 @@ struct CertifiedSignature {
 
 /// The bundles in a JSON value, at least one, or `None` if it has none of these forms.
 pub(super) fn bundles(text: &[u8]) -> Result<Option<Vec<Vec<u8>>>, Error> {
-    let Ok(fields) = serde_json::from_slice::<BTreeMap<String, IgnoredAny>>(text) else { return Ok(None) };
+    let Ok(fields) = json::parse::<BTreeMap<String, IgnoredAny>>(RESPONSE, text) else { return Ok(None) };
     let forms = [
         "attestations",
         "attestation_bundles",
@@ -135,7 +136,7 @@ fn require_version_1(version: u32) -> Result<(), Error> {
 /// Any other envelope stays as it is, and needs a key.
 fn certified_envelope(text: &[u8]) -> Option<Vec<u8>> {
     let CertifiedEnvelope { payload, payload_type, signatures: [signature] } =
-        serde_json::from_slice(text).ok()?;
+        json::parse("envelope", text).ok()?;
     let certificate = CertificateDer::from_pem_slice(signature.cert.as_bytes()).ok()?;
     Some(bundle(&Base64(certificate.to_vec()), &[], &payload_type, &payload, &signature.sig))
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_verdict::allowance::{self, Limit, Sift, Sifted};
 use serde::Deserialize;
 
 use super::envelope::Envelope;
@@ -32,12 +33,27 @@ struct Wire {
     kind: String,
     #[serde(rename = "predicateType", alias = "predicate_type")]
     predicate_type: String,
-    subject: Option<Vec<Subject>>,
+    subject: Option<Sifted<Subject>>,
 }
 
 #[derive(Deserialize)]
 struct Subject {
     digest: Option<BTreeMap<String, String>>,
+}
+
+impl Sift for Subject {
+    /// A digest in lowercase hex.
+    type Kept = String;
+
+    fn sift(self, keep: &mut dyn FnMut(String) -> Result<(), String>) -> Result<(), String> {
+        let digests = self.digest.into_iter().flatten();
+        let known = digests.filter(|(algorithm, digest)| ALGORITHMS.contains(&(algorithm, digest.len())));
+        known.filter_map(|(_, digest)| hex::decode(digest).map(hex::encode).ok()).try_for_each(keep)
+    }
+
+    fn admit(count: usize) -> Result<(), String> {
+        if count > Limit::SUBJECTS { Err(allowance::exceed(Limit::Subjects).to_string()) } else { Ok(()) }
+    }
 }
 
 impl Statement {
@@ -49,13 +65,7 @@ impl Statement {
         if predicate_type.len() > MAX_PREDICATE_TYPE {
             return Err(Error::invalid(WHAT, format!("predicateType exceeds {MAX_PREDICATE_TYPE} bytes")));
         }
-        let subjects: BTreeSet<String> = subject
-            .into_iter()
-            .flatten()
-            .flat_map(|subject| subject.digest.unwrap_or_default())
-            .filter(|(algorithm, digest)| ALGORITHMS.contains(&(algorithm, digest.len())))
-            .filter_map(|(_, digest)| hex::decode(digest).map(hex::encode).ok())
-            .collect();
+        let subjects: BTreeSet<String> = subject.into_iter().flat_map(|digests| digests.0).collect();
         if subjects.is_empty() {
             return Err(Error::invalid(
                 WHAT,

@@ -34,6 +34,36 @@ async fn a_signed_attestation_needs_a_registered_or_given_key() {
 }
 
 #[tokio::test]
+async fn an_attestation_beyond_a_limit_of_sboms_is_not_stored() {
+    let store = Attestations::open(quorate_memory::MemoryCluster::new().ledger().await, None).await.unwrap();
+    let subjects = ["a".repeat(64)];
+    for (length, refusal) in [(16_385, Some("limit of 16 KiB")), (16_384, None)] {
+        let mut text: serde_json::Value = serde_json::from_str(&statement(&subjects)).unwrap();
+        text["predicate"] =
+            serde_json::json!({"bomFormat": "CycloneDX", "components": [{"name": "a".repeat(length)}]});
+        let stored = store.store(&store.verify(document(text), &[]).await.unwrap()).await;
+        match refusal {
+            Some(refusal) => assert!(stored.unwrap_err().to_string().contains(refusal)),
+            None => stored.unwrap(),
+        }
+        assert_eq!(store.list(&subjects).await.unwrap().len(), usize::from(refusal.is_none()));
+    }
+}
+
+#[test]
+fn a_document_whose_parts_would_fill_the_memory_is_refused() {
+    let material = |entries: String| {
+        format!(r#"{{"version": 1, "verification_material": {{"transparency_entries": [{entries}0]}}}}"#)
+    };
+    for (text, limit) in
+        [(material(r#"{"":0},"#.repeat(120_000)), "192 MiB"), ("{}".repeat(10_001), "10,000 documents")]
+    {
+        let error = Document::parse_all(text.into()).unwrap_err().to_string();
+        assert!(error.contains(limit), "{error}");
+    }
+}
+
+#[tokio::test]
 async fn a_reference_is_written_again_only_as_an_amendment() {
     let ledger = quorate_memory::MemoryCluster::new().ledger().await;
     let store = Attestations::open(ledger.clone(), None).await.unwrap();

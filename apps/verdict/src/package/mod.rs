@@ -5,6 +5,7 @@
 //! Two URLs that match always have the same [`Package::index_name`].
 
 mod ecosystem;
+mod heap;
 mod matching;
 mod name;
 mod qualifiers;

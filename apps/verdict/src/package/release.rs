@@ -3,6 +3,7 @@
 use quorate_versions::{Coverage, Doubt};
 
 use super::ecosystem::distribution;
+use crate::allowance::Heap as _;
 
 /// A release without a number. Its packages come from and go to the numbered ones.
 const ROLLING: &str = "rolling";
@@ -56,6 +57,10 @@ impl Release {
         is_rebuild.then(|| Self { distribution: distribution.to_owned(), number: number.to_owned() })
     }
 
+    pub(super) fn heap(&self) -> usize {
+        self.distribution.heap() + self.number.heap()
+    }
+
     pub(super) fn distribution(&self) -> &str {
         &self.distribution
     }
@@ -85,7 +90,8 @@ impl std::fmt::Display for Release {
 
 /// The distribution and the number of a release.
 fn code_name(word: &str) -> Option<(&'static str, &'static str)> {
-    CODE_NAMES.into_iter().find_map(|(distribution, names)| {
+    // A hostile text consists of short words, and no name is that short.
+    CODE_NAMES.into_iter().filter(|_| word.len() > 3).find_map(|(distribution, names)| {
         let mut releases = names.split(' ').filter_map(|release| release.split_once('='));
         releases.find(|(name, _)| *name == word).map(|(_, number)| (distribution, number))
     })

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use quorate_core::hash::Hash;
 
 use super::error::SbomError;
+use crate::allowance::{self, Heap, Limit};
 use crate::artifact::{Artifact, Kind, PURL};
 use crate::identity::Identity;
 use crate::package::Package;
@@ -58,7 +59,61 @@ pub(super) struct ExternalReference {
     pub(super) hashes: Vec<(String, String)>,
 }
 
+impl Heap for Component {
+    fn heap(&self) -> usize {
+        let lists =
+            [&self.references, &self.downloads, &self.repositories, &self.properties, &self.source_info];
+        let texts: usize = self.fields().into_iter().map(Heap::heap).sum();
+        texts
+            + lists.into_iter().map(Heap::heap).sum::<usize>()
+            + self.hashes.heap()
+            + self.download_hashes.heap()
+    }
+}
+
 impl Component {
+    fn fields(&self) -> [&String; 6] {
+        [&self.id, &self.other_id, &self.group, &self.name, &self.version, &self.purl]
+    }
+
+    /// Fails if a field or a list exceeds its limit. No identity may be derived before this has passed.
+    pub(super) fn check_limits(&self) -> Result<(), Limit> {
+        let lists = [&self.references, &self.downloads, &self.repositories, &self.source_info];
+        let hashes = self.hashes.len() + self.download_hashes.len();
+        if lists.into_iter().map(Vec::len).sum::<usize>() + hashes > Limit::IDENTITIES {
+            return Err(allowance::exceed(Limit::Identities));
+        }
+        let hashes = self.hashes.iter().flat_map(|(algorithm, value)| [algorithm, value]);
+        let streams =
+            self.properties.iter().filter(|it| STREAM_PROPERTIES.iter().any(|name| it.starts_with(name)));
+        let mut texts = self.fields().into_iter().chain(&self.references).chain(hashes).chain(streams);
+        if texts.any(|text| text.len() > Limit::FIELD) {
+            Err(allowance::exceed(Limit::Field))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// An upper estimate of the bytes that are read or copied to find its identities, each of which can repeat the other fields.
+    pub(super) fn cost(&self, system: Option<&str>) -> usize {
+        let fields: usize = self.fields().into_iter().chain(&self.properties).map(|it| it.len() + 1).sum();
+        let urls = self.references.iter().chain(&self.source_info);
+        let longest = urls.clone().map(String::len).max().unwrap_or_default();
+        (urls.count() + 3).saturating_mul(fields + longest + system.map_or(0, str::len))
+    }
+
+    /// Frees what cannot give an identity.
+    pub(super) fn compact(&mut self) {
+        self.references.retain(|reference| !is_cpe(reference));
+        self.downloads.retain(|url| !url.is_empty());
+        // Only a SHA-256 of a download is an alias.
+        self.download_hashes.retain(|(_, hex)| hex.len() >= 64);
+        [&mut self.references, &mut self.downloads, &mut self.repositories]
+            .into_iter()
+            .for_each(Vec::shrink_to_fit);
+        [&mut self.hashes, &mut self.download_hashes].into_iter().for_each(Vec::shrink_to_fit);
+    }
+
     /// Returns `None` if the component has no name, no package URL and no SHA-256. `package` is the parsed `purl`.
     pub(super) fn artifact(&self, package: Option<Package>) -> Result<Option<Artifact>, SbomError> {
         let version = self.version.trim();
@@ -157,4 +212,33 @@ impl Component {
 /// Whether a text has the name of a property that gives a source package or a module stream.
 pub(super) fn has_package_property(text: &str) -> bool {
     text.contains(TRIVY_PROPERTY) || STREAM_PROPERTIES.iter().any(|name| text.contains(name))
+}
+
+/// Syft lists many CPEs for each package. One is needed only if it has a qualifier, which could name a source package.
+pub(super) fn is_cpe(reference: &str) -> bool {
+    reference.starts_with("cpe:") && !reference.contains('?')
+}
+
+/// Fails if one list has too many components. In SPDX, one of them may turn out to be the subject.
+pub(super) fn admit(count: usize) -> Result<(), Limit> {
+    if count > Limit::COMPONENTS + 1 { Err(allowance::exceed(Limit::Components)) } else { Ok(()) }
+}
+
+/// Adds a component whose fields have been charged.
+pub(super) fn add(components: &mut Vec<Component>, component: Component) -> Result<(), Limit> {
+    admit(components.len() + 1)?;
+    allowance::push(components, component)
+}
+
+/// Concatenates two lists of components.
+pub(super) fn join(mut first: Vec<Component>, second: Vec<Component>) -> Result<Vec<Component>, Limit> {
+    if first.is_empty() || second.is_empty() {
+        return Ok(if first.is_empty() { second } else { first });
+    }
+    admit(first.len() + second.len())?;
+    // Unlike adding one at a time, this leaves no spare capacity while both lists exist.
+    allowance::spend((first.len() + second.len()) * size_of::<Component>())?;
+    first.reserve_exact(second.len());
+    first.extend(second);
+    Ok(first)
 }

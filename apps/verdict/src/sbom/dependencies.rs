@@ -1,25 +1,38 @@
 //! Finds the components through which an artifact contains another one.
 //!
 //! Contract: a path only explains a result, and no verdict depends on it. Whatever cannot be read is therefore skipped, and the
-//! parsers that verdicts use do not pay for reading relationships.
+//! parsers that verdicts use do not pay for reading relationships. Reading stops when the allowance is spent.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use quick_xml::Reader;
 use quick_xml::events::{BytesStart, Event};
-use quorate_core::text;
-use serde_json::Value;
+use serde::Deserialize;
+use serde_json::value::RawValue;
 
-use super::attested::decode_payload;
-use super::component::Component;
-use super::listing::described_in;
-use super::yaml;
+use super::component::{self, Component};
+use super::error::SbomError;
+use super::lenient::Members;
+use super::listing::{described_in, insert_id};
+use super::{tag_value, xml, yaml};
+use crate::allowance::{self, Lent, Limit, Text, own, push};
 use crate::artifact::Artifact;
 use crate::identity::Identity;
 use crate::package::Package;
 
-/// The most envelopes and embedded documents around an SBOM. The JSON parser limits the depth within each.
+/// The most envelopes and embedded documents around an SBOM.
 const MAX_WRAPPERS: usize = 3;
+/// The most levels of JSON within each of them, and of nested components.
+const MAX_DEPTH: usize = 128;
+/// No name of a relationship is longer.
+const MAX_RELATIONSHIP: usize = 64;
+
+/// An error means that nothing more can be read.
+type Read = Result<(), Limit>;
+
+/// The members of a JSON object. Any other value has none.
+struct Object<'a>(Lent<Members<'a>>);
 
 /// One shortest path to each component of an SBOM, as a forest. What the SBOM describes is not part of it.
 #[derive(Debug, Default)]
@@ -43,9 +56,8 @@ impl Dependencies {
     /// Reads nested components and `dependencies` of CycloneDX, and the relationships of SPDX and Syft, also inside attestations.
     pub fn read(bytes: &[u8]) -> Self {
         let mut graph = Graph::default();
-        if let Ok(text) = text::read(bytes) {
-            graph.text(&text, 0);
-        }
+        let read = || allowance::read_text::<SbomError>(bytes).map(|text| graph.text(&text, 0));
+        drop(allowance::within(bytes.len(), read));
         graph.into_forest()
     }
 
@@ -62,175 +74,234 @@ impl Dependencies {
     }
 }
 
+impl<'a> Object<'a> {
+    fn of(value: Option<&'a RawValue>) -> Self {
+        Self(parse(value, '{'))
+    }
+
+    fn get(&self, key: &str) -> Option<&'a RawValue> {
+        self.0.0.iter().rfind(|(name, _)| name == key).map(|(_, value)| *value)
+    }
+
+    fn string(&self, key: &str) -> Cow<'a, str> {
+        self.get(key).map(string).unwrap_or_default()
+    }
+
+    fn each(&self, key: &str, read: impl FnMut(&'a RawValue) -> Read) -> Read {
+        parse::<Vec<&'a RawValue>>(self.get(key), '[').iter().copied().try_for_each(read)
+    }
+
+    fn each_object(&self, key: &str, mut read: impl FnMut(Self) -> Read) -> Read {
+        self.each(key, |item| read(Self::of(Some(item))))
+    }
+}
+
 impl Graph {
-    fn text(&mut self, text: &str, wrappers: usize) {
+    fn text(&mut self, text: &str, wrappers: usize) -> Read {
         match text.trim_start().as_bytes().first() {
-            _ if wrappers > MAX_WRAPPERS => {}
+            _ if wrappers > MAX_WRAPPERS => Ok(()),
             Some(b'{' | b'[') => {
-                let values = serde_json::Deserializer::from_str(text).into_iter().map_while(Result::ok);
-                values.for_each(|value| self.json(&value, wrappers));
+                let mut values = allowance::sequence(text.as_bytes())?.map_while(Result::ok);
+                values.try_for_each(|value| self.json(value, wrappers, 0))
             }
             Some(b'<') => self.xml(text),
             _ if text.contains("SPDXVersion") => self.tag_value(text),
             _ if text.contains("spdxVersion") => {
                 self.text(&yaml::to_json(text).unwrap_or_default(), wrappers + 1)
             }
-            _ => {}
+            _ => Ok(()),
         }
     }
 
-    fn json(&mut self, value: &Value, wrappers: usize) {
-        let has = |key| value.get(key).is_some();
-        match value {
-            Value::Object(_) if has("bomFormat") => self.cyclonedx(value),
-            Value::Object(_) if has("spdxVersion") || has("@graph") => self.spdx(value),
-            Value::Object(_) if has("artifactRelationships") => self.syft(value),
-            Value::Object(_) if has("payloadType") => {
-                let payload = decode_payload(&string(&value["payload"])).unwrap_or_default();
-                self.text(&String::from_utf8_lossy(&payload), wrappers + 1);
-            }
-            Value::Object(members) => members.values().for_each(|member| self.json(member, wrappers)),
-            Value::Array(items) => items.iter().for_each(|item| self.json(item, wrappers)),
-            Value::String(embedded) => self.text(embedded, wrappers + 1),
-            _ => {}
+    fn json(&mut self, value: &RawValue, wrappers: usize, depth: usize) -> Read {
+        if depth > MAX_DEPTH {
+            return Ok(());
+        }
+        let object = Object::of(Some(value));
+        let has = |key| object.get(key).is_some();
+        if has("bomFormat") {
+            self.cyclonedx(&object)
+        } else if has("spdxVersion") || has("@graph") {
+            self.spdx(&object)
+        } else if has("artifactRelationships") {
+            self.syft(&object)
+        } else if has("payloadType") {
+            let Some(encoded) = object.get("payload").and_then(text) else { return Ok(()) };
+            let Ok(payload) = allowance::lend(|| allowance::decode_base64(&encoded.0)) else { return Ok(()) };
+            allowance::read_text::<SbomError>(&payload).map_or(Ok(()), |text| self.text(&text, wrappers + 1))
+        } else if let Some(embedded) = text(value) {
+            self.text(&embedded.0, wrappers + 1)
+        } else {
+            let items = parse::<Vec<&RawValue>>(Some(value), '[');
+            let mut parts = object.0.0.iter().map(|(_, member)| member).chain(items.iter());
+            parts.try_for_each(|part| self.json(part, wrappers, depth + 1))
         }
     }
 
-    fn cyclonedx(&mut self, bom: &Value) {
-        let subject = &bom["metadata"]["component"];
-        self.subjects.insert(string(&subject["bom-ref"]));
-        self.cyclonedx_components(subject, None);
-        self.cyclonedx_components(bom, None);
-        for dependency in items(&bom["dependencies"]) {
-            for child in items(&dependency["dependsOn"]) {
-                self.relate(string(&dependency["ref"]), "DEPENDS_ON", string(child));
-            }
-        }
+    fn cyclonedx(&mut self, bom: &Object<'_>) -> Read {
+        let subject = Object::of(Object::of(bom.get("metadata")).get("component"));
+        insert_id(&mut self.subjects, &subject.string("bom-ref"))?;
+        self.cyclonedx_components(&subject, None, 0)?;
+        self.cyclonedx_components(bom, None, 0)?;
+        bom.each_object("dependencies", |dependency| {
+            let parent = dependency.string("ref");
+            dependency.each("dependsOn", |child| self.relate(&parent, "DEPENDS_ON", &string(child)))
+        })
     }
 
-    fn cyclonedx_components(&mut self, holder: &Value, parent: Option<usize>) {
-        for element in items(&holder["components"]) {
-            let position = self.add(element, ["bom-ref", "name", "version", "purl"]);
+    fn cyclonedx_components(&mut self, holder: &Object<'_>, parent: Option<usize>, depth: usize) -> Read {
+        if depth > MAX_DEPTH {
+            return Ok(());
+        }
+        holder.each_object("components", |element| {
+            let position = self.add(&element, ["bom-ref", "name", "version", "purl"])?;
             self.nested.extend(parent.map(|parent| (parent, position)));
-            self.cyclonedx_components(element, Some(position));
-        }
+            self.cyclonedx_components(&element, Some(position), depth + 1)
+        })
     }
 
-    fn spdx(&mut self, document: &Value) {
-        self.subjects.extend(items(&document["documentDescribes"]).map(string));
-        for package in items(&document["packages"]) {
-            let position = self.add(package, ["SPDXID", "name", "versionInfo", "purl"]);
-            let mut locators = items(&package["externalRefs"]).map(|it| string(&it["referenceLocator"]));
-            self.components[position].purl = locators.find(|it| it.starts_with("pkg:")).unwrap_or_default();
-        }
-        for file in items(&document["files"]) {
-            self.add(file, ["SPDXID", "fileName", "versionInfo", "purl"]);
-        }
-        for it in items(&document["relationships"]) {
-            let kind = string(&it["relationshipType"]);
-            self.relate(string(&it["spdxElementId"]), &kind, string(&it["relatedSpdxElement"]));
-        }
-        for node in items(&document["@graph"]) {
-            self.subjects.extend(items(&node["rootElement"]).map(string));
-            for to in items(&node["to"]) {
-                self.relate(string(&node["from"]), &string(&node["relationshipType"]), string(to));
+    fn spdx(&mut self, document: &Object<'_>) -> Read {
+        document.each("documentDescribes", |id| insert_id(&mut self.subjects, &string(id)))?;
+        document.each_object("packages", |package| {
+            let position = self.add(&package, ["SPDXID", "name", "versionInfo", "purl"])?;
+            let purl = &mut self.components[position].purl;
+            purl.clear();
+            package.each_object("externalRefs", |reference| {
+                let locator = reference.string("referenceLocator");
+                if purl.is_empty() && locator.starts_with("pkg:") {
+                    *purl = name_part(&locator)?;
+                }
+                Ok(())
+            })
+        })?;
+        document.each_object("files", |file| {
+            self.add(&file, ["SPDXID", "fileName", "versionInfo", "purl"]).map(drop)
+        })?;
+        document.each_object("relationships", |it| {
+            self.relate(
+                &it.string("spdxElementId"),
+                &it.string("relationshipType"),
+                &it.string("relatedSpdxElement"),
+            )
+        })?;
+        document.each_object("@graph", |node| {
+            node.each("rootElement", |id| insert_id(&mut self.subjects, &string(id)))?;
+            let [from, relationship, kind] = ["from", "relationshipType", "type"].map(|key| node.string(key));
+            node.each("to", |to| self.relate(&from, &relationship, &string(to)))?;
+            if kind.ends_with("Package") || kind.ends_with("File") {
+                self.add(&node, ["spdxId", "name", "software_packageVersion", "software_packageUrl"])?;
             }
-            if node["type"].as_str().is_some_and(|kind| kind.ends_with("Package") || kind.ends_with("File")) {
-                self.add(node, ["spdxId", "name", "software_packageVersion", "software_packageUrl"]);
-            }
-        }
+            Ok(())
+        })
     }
 
-    fn syft(&mut self, document: &Value) {
-        for package in items(&document["artifacts"]) {
-            self.add(package, ["id", "name", "version", "purl"]);
-        }
-        for it in items(&document["artifactRelationships"]) {
-            self.relate(string(&it["parent"]), &string(&it["type"]), string(&it["child"]));
-        }
+    fn syft(&mut self, document: &Object<'_>) -> Read {
+        document.each_object("artifacts", |package| {
+            self.add(&package, ["id", "name", "version", "purl"]).map(drop)
+        })?;
+        document.each_object("artifactRelationships", |it| {
+            self.relate(&it.string("parent"), &it.string("type"), &it.string("child"))
+        })
     }
 
-    fn tag_value(&mut self, text: &str) {
-        for (tag, value) in text.lines().filter_map(|line| line.split_once(':')) {
-            let (value, words) = (value.trim().to_owned(), Vec::from_iter(value.split_whitespace()));
+    fn tag_value(&mut self, text: &str) -> Read {
+        let lines = text.lines().filter(|line| line.len() <= Limit::FIELD);
+        for (tag, value) in lines.filter_map(|line| line.split_once(':')) {
+            let (value, words) = (value.trim(), tag_value::first_words(value));
             match (tag.trim(), &words[..], self.components.last_mut()) {
                 ("PackageName" | "FileName", ..) => {
-                    self.components.push(Component { name: value, ..Component::default() });
+                    component::add(
+                        &mut self.components,
+                        Component { name: name_part(value)?, ..Component::default() },
+                    )?;
                 }
-                ("Relationship", &[from, kind, to], _) => self.relate(from.to_owned(), kind, to.to_owned()),
-                ("SPDXID", _, Some(last)) => last.id = value,
-                ("PackageVersion", _, Some(last)) => last.version = value,
+                ("Relationship", &[from, kind, to], _) => self.relate(from, kind, to)?,
+                ("SPDXID", _, Some(last)) => last.id = own(value)?,
+                ("PackageVersion", _, Some(last)) => last.version = name_part(value)?,
                 ("ExternalRef", [_, "purl", url], Some(last)) if last.purl.is_empty() => {
-                    last.purl.push_str(url)
+                    last.purl = name_part(url)?
                 }
                 _ => {}
             }
         }
+        Ok(())
     }
 
-    fn xml(&mut self, text: &str) {
+    fn xml(&mut self, text: &str) -> Read {
         let mut reader = Reader::from_str(text);
         reader.config_mut().expand_empty_elements = true;
         // The names of the open elements, the open components, and the ids of the open dependencies.
         let (mut open, mut components, mut dependents) =
-            (Vec::<String>::new(), Vec::new(), Vec::<String>::new());
+            (Vec::<String>::new(), Vec::new(), Vec::<Lent<String>>::new());
         loop {
-            match reader.read_event() {
+            match xml::next_event(&mut reader) {
                 Ok(Event::Start(element)) => {
                     let name = element.local_name().as_ref().to_owned();
                     if name == "component" {
-                        let (id, position) = (attribute(&element, "bom-ref"), self.components.len());
-                        self.subjects.extend(open.last().filter(|it| *it == "metadata").map(|_| id.clone()));
+                        let (id, position) = (attribute(&element, "bom-ref")?, self.components.len());
+                        if open.last().is_some_and(|it| it == "metadata") {
+                            insert_id(&mut self.subjects, &id)?;
+                        }
+                        component::add(&mut self.components, Component { id, ..Component::default() })?;
                         self.nested.extend(components.last().map(|parent| (*parent, position)));
-                        self.components.push(Component { id, ..Component::default() });
                         components.push(position);
                     } else if name == "dependency" {
-                        let id = attribute(&element, "ref");
-                        self.edges
-                            .extend(dependents.last().map(|parent| (parent.clone(), id.clone(), false)));
-                        dependents.push(id);
+                        let id = allowance::lend(|| attribute(&element, "ref"))?;
+                        dependents.last().map_or(Ok(()), |parent| self.relate(parent, "DEPENDS_ON", &id))?;
+                        push(&mut dependents, id)?;
                     }
                     open.push(name);
                 }
-                Ok(Event::End(_)) => match open.pop().as_deref() {
-                    Some("component") => drop(components.pop()),
-                    Some("dependency") => drop(dependents.pop()),
-                    _ => {}
-                },
+                Ok(Event::End(element)) => {
+                    allowance::release(xml::open_size(element.name().as_ref()));
+                    match open.pop().as_deref() {
+                        Some("component") => drop(components.pop()),
+                        Some("dependency") => drop(dependents.pop()),
+                        _ => {}
+                    }
+                }
                 Ok(Event::Text(text)) => {
                     if let ([.., holder, field], Some(position)) = (&open[..], components.last())
                         && holder == "component"
                         && let Some(field) = xml_field(&mut self.components[*position], field)
+                        && field.len() + text.len() <= Limit::FIELD
                     {
-                        field.push_str(&text);
+                        field.push_str(&name_part(&text)?);
                     }
                 }
-                Ok(Event::Eof) | Err(_) => return,
+                Ok(Event::Eof) | Err(_) => return Ok(()),
                 Ok(_) => {}
             }
         }
     }
 
-    fn add(&mut self, element: &Value, fields: [&str; 4]) -> usize {
-        let [id, name, version, purl] = fields.map(|field| string(&element[field]));
-        let group = string(&element["group"]);
-        self.components.push(Component { id, group, name, version, purl, ..Component::default() });
-        self.components.len() - 1
+    fn add(&mut self, element: &Object<'_>, [id, name, version, purl]: [&str; 4]) -> Result<usize, Limit> {
+        let part = |field| name_part(&element.string(field));
+        let (group, name, version, purl) = (part("group")?, part(name)?, part(version)?, part(purl)?);
+        let id = own(&element.string(id))?;
+        component::add(
+            &mut self.components,
+            Component { id, group, name, version, purl, ..Component::default() },
+        )?;
+        Ok(self.components.len() - 1)
     }
 
     /// The formats spell a relationship as `DEPENDS_ON`, `dependsOn` or `dependency-of`.
-    fn relate(&mut self, from: String, relationship: &str, to: String) {
-        self.subjects.extend(described_in(&from, relationship, &to));
-        match relationship.replace(['_', '-'], "").to_ascii_lowercase().as_str() {
-            "contains" => self.edges.push((from, to, true)),
-            "containedby" => self.edges.push((to, from, true)),
-            "dependson" | "staticlink" | "dynamiclink" | "hasstaticlink" | "hasdynamiclink"
-            | "hasprerequisite" => {
-                self.edges.push((from, to, false));
-            }
-            other if other.ends_with("dependencyof") => self.edges.push((to, from, false)),
-            _ => {}
+    fn relate(&mut self, from: &str, relationship: &str, to: &str) -> Read {
+        if relationship.len() > MAX_RELATIONSHIP {
+            return Ok(());
         }
+        described_in(from, relationship, to).map_or(Ok(()), |id| insert_id(&mut self.subjects, id))?;
+        let (parent, child, only_contains) =
+            match relationship.replace(['_', '-'], "").to_ascii_lowercase().as_str() {
+                "contains" => (from, to, true),
+                "containedby" => (to, from, true),
+                "dependson" | "staticlink" | "dynamiclink" | "hasstaticlink" | "hasdynamiclink"
+                | "hasprerequisite" => (from, to, false),
+                other if other.ends_with("dependencyof") => (to, from, false),
+                _ => return Ok(()),
+            };
+        push(&mut self.edges, (own(parent)?, own(child)?, only_contains))
     }
 
     /// Searches breadth first, from the subject's direct dependencies and from the components that have no parent.
@@ -298,17 +369,32 @@ fn xml_field<'a>(component: &'a mut Component, element: &str) -> Option<&'a mut 
 }
 
 /// An id is only compared with others, so it stays escaped.
-fn attribute(element: &BytesStart<'_>, name: &str) -> String {
+fn attribute(element: &BytesStart<'_>, name: &str) -> Result<String, Limit> {
     let value = element.try_get_attribute(name).ok().flatten();
-    value.map(|it| it.value.into_owned()).unwrap_or_default()
+    own(&value.map(|it| it.value).unwrap_or_default())
 }
 
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
+/// Copies a part of a component's name, and charges the three further copies in the forest.
+fn name_part(text: &str) -> Result<String, Limit> {
+    let escapes = text.bytes().filter(|byte| matches!(byte, b'%' | b'?' | b'#' | b'@')).count();
+    allowance::spend(3 * (text.len() + 4 * escapes))?;
+    own(text)
 }
 
-fn string(value: &Value) -> String {
-    value.as_str().unwrap_or_default().to_owned()
+/// The value if it begins with `start` and can be read, and otherwise an empty one.
+fn parse<'a, T: Deserialize<'a> + Default>(value: Option<&'a RawValue>, start: char) -> Lent<T> {
+    let text = value.map(RawValue::get).filter(|text| text.starts_with(start));
+    text.and_then(|text| allowance::lend(|| allowance::from_str(text)).ok()).unwrap_or_default()
+}
+
+fn text(value: &RawValue) -> Option<Lent<Text<'_>>> {
+    let text = Some(value.get()).filter(|text| text.starts_with('"'))?;
+    allowance::lend(|| allowance::from_str(text)).ok()
+}
+
+/// Empty unless the value is a string that a component could have.
+fn string(value: &RawValue) -> Cow<'_, str> {
+    text(value).filter(|text| text.0.len() <= Limit::FIELD).map(|text| text.0.clone()).unwrap_or_default()
 }
 
 #[cfg(test)]

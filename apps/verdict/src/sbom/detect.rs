@@ -5,11 +5,11 @@
 
 use serde_json::value::RawValue;
 
-use super::attested::decode_payload;
 use super::error::SbomError;
 use super::lenient::Members;
 use super::listing::Listing;
 use super::{json, scanners, spdx3, tag_value, xml, yaml};
+use crate::allowance::{self, Text};
 
 /// The most levels of wrapping. The output of `gh attestation verify` has six.
 const MAX_DEPTH: usize = 16;
@@ -33,7 +33,7 @@ type Found = Result<Vec<Listing>, SbomError>;
 
 /// The result is empty if the file contains only attestations of other types.
 pub(super) fn read(text: &str) -> Found {
-    read_text(text, 0)
+    allowance::keep(|| read_text(text, 0))
 }
 
 fn read_text(text: &str, depth: usize) -> Found {
@@ -58,13 +58,17 @@ fn read_text(text: &str, depth: usize) -> Found {
 /// Reads one JSON value, or several that follow each other.
 fn read_values(text: &str, depth: usize) -> Found {
     // A plain SBOM is the usual input, and is read in a single pass. If that fails, the passes below find the reason.
-    if let Ok(listing) = json::read(text) {
+    if let Some(listing) = allowance::attempt(|| json::read(text)) {
         return Ok(vec![listing]);
     }
-    all(serde_json::Deserializer::from_str(text).into_iter().map(|value| read_value(value?, depth)))
+    all(allowance::sequence(text.as_bytes())?.map(|value| read_value(value?, depth)))
 }
 
 fn read_value(value: &RawValue, depth: usize) -> Found {
+    allowance::keep(|| read_contents(value, depth))
+}
+
+fn read_contents(value: &RawValue, depth: usize) -> Found {
     if depth > MAX_DEPTH {
         return Err(SbomError::TooDeep(MAX_DEPTH));
     }
@@ -72,7 +76,7 @@ fn read_value(value: &RawValue, depth: usize) -> Found {
     match text.as_bytes() {
         [b'{', ..] => read_object(text, depth + 1),
         [b'[', ..] => {
-            let items: Vec<&RawValue> = serde_json::from_str(text)?;
+            let items: Vec<&RawValue> = allowance::from_str(text)?;
             // Expanded JSON-LD is a list of nodes, which can refer to each other.
             if items.iter().all(|it| is_node(it))
                 && (text.contains("spdxId") || text.contains("spdx.org/rdf/3"))
@@ -82,14 +86,14 @@ fn read_value(value: &RawValue, depth: usize) -> Found {
             all(items.into_iter().map(|item| read_value(item, depth + 1)))
         }
         // cosign embeds a document that is not JSON as a string.
-        [b'"', ..] => read_text(&serde_json::from_str::<String>(text)?, depth + 1),
+        [b'"', ..] => read_text(&allowance::from_str::<Text<'_>>(text)?.0, depth + 1),
         _ => Err(SbomError::UnknownJson),
     }
 }
 
 /// Whether a value is a node of JSON-LD, and not a document of its own.
 fn is_node(value: &RawValue) -> bool {
-    serde_json::from_str::<Members<&RawValue>>(value.get()).is_ok_and(|members| {
+    allowance::lend(|| allowance::from_str::<Members<'_>>(value.get())).is_ok_and(|members| {
         let has = |key| members.has(key);
         ["spdxId", "@id", "@type"].into_iter().any(has)
             && !["@context", "@graph", "bomFormat", "spdxVersion"].into_iter().any(has)
@@ -97,7 +101,7 @@ fn is_node(value: &RawValue) -> bool {
 }
 
 fn read_object(text: &str, depth: usize) -> Found {
-    let members: Members<&RawValue> = serde_json::from_str(text)?;
+    let members: Members<'_> = allowance::from_str(text)?;
     let has = |key| members.has(key);
     let listing = if has("bomFormat") || has("spdxVersion") || has("@graph") {
         json::read(text)?
@@ -117,33 +121,33 @@ fn read_object(text: &str, depth: usize) -> Found {
     Ok(vec![listing])
 }
 
-fn read_wrapper(members: &Members<&RawValue>, depth: usize) -> Found {
+fn read_wrapper(members: &Members<'_>, depth: usize) -> Found {
     let claims_sbom = PREDICATE_TYPE.iter().any(|key| members.mentions(key, &SBOM_TYPES));
-    let mut found = Vec::new();
+    let has_payload_type = members.has("payloadType");
+    // An in-toto statement has to be readable, or its predicate type is not known.
+    let is_required =
+        members.mentions("payloadType", &SBOM_TYPES) || members.mentions("payloadType", &["in-toto"]);
     let given = members.0.iter().filter(|(_, value)| value.get() != "null");
-    let has_content = given.clone().any(|(key, _)| CONTENTS.contains(&key.as_str()));
-    for (key, value) in given {
-        match key.as_str() {
-            "predicate" => found.push(attested(read_value(value, depth), claims_sbom)),
-            key if CONTENTS.contains(&key) => found.push(read_value(value, depth)),
-            _ if has_content => {}
-            "payload" if members.has("payloadType") => {
-                // An in-toto statement has to be readable, or its predicate type is not known.
-                let is_required = members.mentions("payloadType", &SBOM_TYPES)
-                    || members.mentions("payloadType", &["in-toto"]);
-                found.push(attested(read_payload(value, depth), is_required));
+    let has_content = given.clone().any(|(key, _)| CONTENTS.contains(&&**key));
+    let mut found = given
+        .filter_map(|(key, value)| match &**key {
+            "predicate" => Some(attested(read_value(value, depth), claims_sbom)),
+            key if CONTENTS.contains(&key) => Some(read_value(value, depth)),
+            _ if has_content => None,
+            "payload" if has_payload_type => {
+                Some(attested(allowance::keep(|| read_payload(value, depth)), is_required))
             }
             // buildx has one member for each platform, such as `linux/amd64`.
-            key if WRAPPERS.contains(&key) || is_platform(key) => found.push(read_value(value, depth)),
-            _ => {}
-        }
-    }
+            key if WRAPPERS.contains(&key) || is_platform(key) => Some(read_value(value, depth)),
+            _ => None,
+        })
+        .peekable();
     let has_type = PREDICATE_TYPE.iter().any(|key| members.has(key));
     let is_other_attestation = members.has("messageSignature") || (has_type && !claims_sbom);
-    if found.is_empty() && !is_other_attestation {
+    if found.peek().is_none() && !is_other_attestation {
         return Err(SbomError::UnknownJson);
     }
-    all(found.into_iter())
+    all(found)
 }
 
 fn is_platform(key: &str) -> bool {
@@ -152,9 +156,11 @@ fn is_platform(key: &str) -> bool {
 }
 
 fn read_payload(payload: &RawValue, depth: usize) -> Found {
-    let encoded = serde_json::from_str::<String>(payload.get())?;
-    let bytes = decode_payload(&encoded).map_err(|error| SbomError::Payload(error.to_string()))?;
-    read_text(&quorate_core::text::read(&bytes)?, depth)
+    let encoded = allowance::lend(|| allowance::from_str::<Text<'_>>(payload.get()))?;
+    let bytes =
+        allowance::decode_base64(&encoded.0).map_err(|error| SbomError::Payload(error.to_string()))?;
+    drop(encoded);
+    read_text(&allowance::read_text::<SbomError>(&bytes)?, depth)
 }
 
 /// Skips the content of an attestation if it is not an SBOM, unless it `is_required` to be readable.
@@ -170,5 +176,9 @@ fn attested(found: Found, is_required: bool) -> Found {
 }
 
 fn all(found: impl Iterator<Item = Found>) -> Found {
-    Ok(found.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect())
+    let mut all = Vec::new();
+    for listings in found {
+        listings?.into_iter().try_for_each(|listing| allowance::push(&mut all, listing))?;
+    }
+    Ok(all)
 }

@@ -3,15 +3,21 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_core::text;
+use quorate_core::hash::Hash;
 
 use super::component::Component;
 use super::error::SbomError;
 use super::listing::Listing;
 use super::{aliases, detect};
+use crate::allowance::{self, Heap, Limit};
 use crate::artifact::Artifact;
 use crate::identity::Identity;
 use crate::package::Package;
+
+/// A map with one entry takes a whole node.
+const METADATA_SIZE: usize = 560;
+/// What an entry of [`Collector::places`] takes, without the text of its name.
+const PLACE_SIZE: usize = 144;
 
 /// The components of a software bill of materials.
 #[derive(Debug)]
@@ -41,66 +47,160 @@ impl Sbom {
     }
 
     fn read(bytes: &[u8], is_for_verdict: bool) -> Result<Self, SbomError> {
-        let listings = detect::read(&text::read(bytes)?)?;
-        let format = listings.first().ok_or(SbomError::NoAttestedSbom)?.format;
-        let systems: Vec<_> = listings.iter().map(Listing::system).collect();
-        let identify = |component: &Component, system: Option<&str>| {
-            let qualify = |it: Package| {
-                if is_for_verdict { component.qualify(it, system) } else { it.with_epoch_only() }
-            };
-            let package = component.package(&component.purl).map(qualify);
-            let aliases =
-                if is_for_verdict { aliases::of } else { aliases::stated }(component, package.clone());
-            let aliases = aliases.into_iter().map(|alias| match alias {
-                Identity::Package(package) => Identity::Package(qualify(package)),
-                other => other,
-            });
-            (package, Vec::from_iter(aliases))
-        };
-        let mut subject: Vec<_> =
-            listings.iter().flat_map(|it| &it.subjects).flat_map(|it| identify(it, None).1).collect();
-        deduplicate(&mut subject);
-        let (mut components, mut unnamed, mut places) = (Vec::<Artifact>::new(), Vec::new(), BTreeMap::new());
-        let all = listings.iter().zip(&systems);
-        let all = all.flat_map(|(it, system)| it.components.iter().zip(std::iter::repeat(system.as_deref())));
-        for (position, (component, system)) in (1_usize..).zip(all) {
-            let (package, aliases) = identify(component, system);
-            let artifact = match component.artifact(package)? {
-                Some(artifact) => artifact,
-                None => {
-                    let Some(artifact) = component.unnamed_artifact(&aliases) else {
-                        unnamed.push(format!("component {position} (no id; left out)"));
-                        continue;
-                    };
-                    let id = Some(component.label()).filter(|id| !id.is_empty()).unwrap_or("no id");
-                    unnamed.push(format!("component {position} ({id}; identified as {})", artifact.name));
-                    artifact
-                }
-            };
-            let place = match places.entry((artifact.sha256, artifact.name.clone())) {
-                Entry::Occupied(entry) => *entry.get(),
-                Entry::Vacant(entry) => {
-                    components.push(artifact);
-                    *entry.insert(components.len() - 1)
-                }
-            };
-            components[place].aliases.extend(aliases);
-        }
-        for Artifact { aliases, sha256, .. } in &mut components {
-            aliases.retain(|alias| *alias != Identity::Digest(*sha256));
-            deduplicate(aliases);
-        }
-        let lists = listings.into_iter().filter(|it| it.format == "purls");
-        let listed = lists.flat_map(|it| it.components).map(|it| it.purl).collect();
-        Ok(Self { format, components, subject, unnamed, listed })
+        allowance::within(bytes.len(), || {
+            let listings = allowance::keep(|| detect::read(&allowance::read_text::<SbomError>(bytes)?))?;
+            Collector::collect(listings, is_for_verdict)
+        })?
     }
+}
+
+/// Turns components into artifacts, and frees each one that it has read.
+struct Collector {
+    sbom: Sbom,
+    is_for_verdict: bool,
+    /// The position of each artifact, by key and name.
+    places: BTreeMap<(Hash, String), usize>,
+    /// The positions of the artifacts that are listed more than once.
+    repeated: BTreeSet<usize>,
+    /// The bytes that `sbom` holds.
+    size: usize,
+}
+
+impl Collector {
+    fn collect(listings: Vec<Listing>, is_for_verdict: bool) -> Result<Sbom, SbomError> {
+        let format = listings.first().ok_or(SbomError::NoAttestedSbom)?.format;
+        let count: usize = listings.iter().map(|it| it.components.len()).sum();
+        if count > Limit::COMPONENTS {
+            return Err(Limit::Components.into());
+        }
+        listings
+            .iter()
+            .flat_map(|it| it.components.iter().chain(&it.subjects))
+            .try_for_each(Component::check_limits)?;
+        let components = Vec::with_capacity(count);
+        let sbom = Sbom { format, components, subject: Vec::new(), unnamed: Vec::new(), listed: Vec::new() };
+        let mut collector =
+            Self { sbom, is_for_verdict, places: BTreeMap::new(), repeated: BTreeSet::new(), size: 0 };
+        collector.charge(count * size_of::<Artifact>())?;
+        let mut position = 0;
+        for listing in listings {
+            let system = listing.system()?;
+            for subject in &listing.subjects {
+                let (_, identities) = collector.identify(subject, None)?;
+                collector.charge(growth(&identities))?;
+                collector.sbom.subject.extend(identities);
+            }
+            for component in listing.components {
+                position += 1;
+                collector.add(&component, position, system.as_deref())?;
+                allowance::release(component.heap());
+                if listing.format == "purls" {
+                    collector.charge(2 * size_of::<String>() + component.purl.heap())?;
+                    collector.sbom.listed.push(component.purl);
+                }
+            }
+        }
+        let Self { mut sbom, repeated, .. } = collector;
+        repeated.into_iter().for_each(|place| tidy(&mut sbom.components[place]));
+        deduplicate(&mut sbom.subject);
+        sbom.components.shrink_to_fit();
+        Ok(sbom)
+    }
+
+    fn add(&mut self, component: &Component, position: usize, system: Option<&str>) -> Result<(), SbomError> {
+        let (package, aliases) = self.identify(component, system)?;
+        let mut artifact = match component.artifact(package)? {
+            Some(artifact) => artifact,
+            None => {
+                let Some(artifact) = component.unnamed_artifact(&aliases) else {
+                    return self.describe(format!("component {position} (no id; left out)"));
+                };
+                let id = Some(component.label()).filter(|id| !id.is_empty()).unwrap_or("no id");
+                self.describe(format!("component {position} ({id}; identified as {})", artifact.name))?;
+                artifact
+            }
+        };
+        let size = match self.places.entry((artifact.sha256, artifact.name.clone())) {
+            Entry::Occupied(entry) => {
+                let size = growth(&aliases);
+                self.repeated.insert(*entry.get());
+                self.sbom.components[*entry.get()].aliases.extend(aliases);
+                size
+            }
+            Entry::Vacant(entry) => {
+                allowance::spend(PLACE_SIZE + artifact.name.len())?;
+                entry.insert(self.sbom.components.len());
+                artifact.aliases.extend(aliases);
+                tidy(&mut artifact);
+                let metadata =
+                    artifact.metadata.iter().map(|(name, value)| METADATA_SIZE + name.heap() + value.heap());
+                let size = metadata.sum::<usize>() + artifact.name.heap() + artifact.aliases.heap();
+                self.sbom.components.push(artifact);
+                size
+            }
+        };
+        Ok(self.charge(size)?)
+    }
+
+    /// The package that the component states as its own, and all its identities.
+    fn identify(
+        &self,
+        component: &Component,
+        system: Option<&str>,
+    ) -> Result<(Option<Package>, Vec<Identity>), Limit> {
+        let cost = component.cost(system);
+        allowance::work(cost)?;
+        // A URL can give both a package and its source package.
+        let _reserved = allowance::lend(|| allowance::spend(cost.saturating_mul(2)))?;
+        let qualify = |it: Package| {
+            if self.is_for_verdict { component.qualify(it, system) } else { it.with_epoch_only() }
+        };
+        let package = component.package(&component.purl).map(qualify);
+        let aliases =
+            if self.is_for_verdict { aliases::of } else { aliases::stated }(component, package.clone());
+        if aliases.len() > Limit::IDENTITIES {
+            return Err(Limit::Identities);
+        }
+        let aliases = aliases.into_iter().map(|alias| match alias {
+            Identity::Package(package) => Identity::Package(qualify(package)),
+            other => other,
+        });
+        Ok((package, aliases.collect()))
+    }
+
+    fn describe(&mut self, unnamed: String) -> Result<(), SbomError> {
+        self.charge(2 * size_of::<String>() + unnamed.heap())?;
+        self.sbom.unnamed.push(unnamed);
+        Ok(())
+    }
+
+    fn charge(&mut self, bytes: usize) -> Result<(), Limit> {
+        self.size += bytes;
+        if self.size > Limit::PARSED { Err(Limit::Parsed) } else { allowance::spend(bytes) }
+    }
+}
+
+/// What these identities take in a list that grows by doubling.
+fn growth(identities: &[Identity]) -> usize {
+    identities.iter().map(|identity| 2 * size_of::<Identity>() + identity.heap()).sum()
+}
+
+/// Removes the aliases that say nothing new.
+fn tidy(Artifact { aliases, sha256, .. }: &mut Artifact) {
+    aliases.retain(|alias| *alias != Identity::Digest(*sha256));
+    deduplicate(aliases);
 }
 
 /// Keeps the first of equal identities.
 fn deduplicate(identities: &mut Vec<Identity>) {
     identities.dedup();
     if identities.len() > 2 {
-        let mut seen = BTreeSet::new();
-        identities.retain(|identity| seen.insert(identity.clone()));
+        let are_first: Vec<bool> = {
+            let mut seen = BTreeSet::new();
+            identities.iter().map(|identity| seen.insert(identity)).collect()
+        };
+        let mut are_first = are_first.into_iter();
+        identities.retain(|_| are_first.next() == Some(true));
     }
+    identities.shrink_to_fit();
 }

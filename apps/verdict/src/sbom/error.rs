@@ -2,6 +2,8 @@
 
 use quorate_core::text::NotUtf8;
 
+use crate::allowance::Limit;
+
 const HOW_TO_WRITE: &str = "write an SBOM with `syft -o cyclonedx-json` or `trivy --format cyclonedx`";
 
 /// Why a document cannot be parsed as an SBOM. Line numbers start at 1.
@@ -11,6 +13,9 @@ pub enum SbomError {
     /// The document is not text.
     #[error(transparent)]
     Encoding(#[from] NotUtf8),
+    /// The document exceeds a limit. This error is never wrapped in [`SbomError::Attested`].
+    #[error(transparent)]
+    Limit(#[from] Limit),
     /// The document contains only whitespace.
     #[error("it is empty")]
     Empty,

@@ -6,41 +6,46 @@ use std::collections::BTreeSet;
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-use serde_json::Value;
 use serde_json::value::RawValue;
 
-use super::component::{Component, ExternalReference, has_package_property};
+use super::component::{self, Component, ExternalReference, has_package_property};
 use super::error::SbomError;
-use super::lenient::{List, Many, each};
-use super::listing::{Listing, described_in};
+use super::lenient::{List, LongList, Many, each, kept, string};
+use super::listing::{Listing, described_in, insert_id};
 use super::spdx3;
+use crate::allowance::{self, Scalar, Sift};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Document {
+struct Document<'a> {
     bom_format: Option<String>,
-    metadata: Option<Metadata>,
-    components: List<Element>,
+    #[serde(borrow)]
+    metadata: Option<Metadata<'a>>,
+    #[serde(borrow)]
+    components: LongList<Element<'a>>,
 
     spdx_version: Option<String>,
-    packages: List<Element>,
-    files: List<Element>,
+    #[serde(borrow)]
+    packages: LongList<Element<'a>>,
+    #[serde(borrow)]
+    files: LongList<Element<'a>>,
     document_describes: List<String>,
-    relationships: List<Relationship>,
+    relationships: LongList<Relationship>,
 
     #[serde(rename = "@graph")]
     graph: Option<IgnoredAny>,
 }
 
 #[derive(Deserialize)]
-struct Metadata {
-    component: Option<Element>,
+struct Metadata<'a> {
+    #[serde(borrow)]
+    component: Option<Element<'a>>,
 }
 
 /// The formats have other names for the same things.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Element {
+struct Element<'a> {
     #[serde(rename = "type")]
     kind: Option<String>,
     #[serde(alias = "SPDXID")]
@@ -54,22 +59,26 @@ struct Element {
     external_refs: List<Reference>,
     #[serde(alias = "checksums")]
     hashes: List<Checksum>,
-    components: List<Element>,
+    #[serde(borrow)]
+    components: LongList<Element<'a>>,
 
     #[serde(rename = "bom-ref")]
-    other_id: Option<Value>,
-    primary_package_purpose: Option<Value>,
-    download_location: Option<Value>,
-    source_info: Option<Value>,
-    package_url: Option<Value>,
-    omnibor_id: Boxed<Value>,
-    swhid: Boxed<Value>,
+    other_id: Option<Scalar>,
+    primary_package_purpose: Option<Scalar>,
+    download_location: Option<Scalar>,
+    source_info: Option<Scalar>,
+    package_url: Option<Scalar>,
+    omnibor_id: Boxed<IgnoredAny>,
+    swhid: Boxed<IgnoredAny>,
     external_references: Boxed<Link>,
     evidence: Boxed<Evidence>,
     // These three make up most of a scanner's output, and are parsed only if they can hold an identity.
-    properties: Option<Box<RawValue>>,
-    annotations: Option<Box<RawValue>>,
-    attribution_texts: Option<Box<RawValue>>,
+    #[serde(borrow)]
+    properties: Option<&'a RawValue>,
+    #[serde(borrow)]
+    annotations: Option<&'a RawValue>,
+    #[serde(borrow)]
+    attribution_texts: Option<&'a RawValue>,
 }
 
 /// Most of these fields are absent from most elements, which the box keeps small.
@@ -92,15 +101,15 @@ struct Checksum {
 #[derive(Deserialize)]
 struct Link {
     #[serde(rename = "type")]
-    kind: Option<Value>,
-    url: Option<Value>,
+    kind: Option<Scalar>,
+    url: Option<Scalar>,
     hashes: Boxed<LinkHash>,
 }
 
 #[derive(Deserialize)]
 struct LinkHash {
-    alg: Option<Value>,
-    content: Option<Value>,
+    alg: Option<Scalar>,
+    content: Option<Scalar>,
 }
 
 #[derive(Deserialize)]
@@ -112,15 +121,15 @@ struct Evidence {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Conclusion {
-    concluded_value: Option<Value>,
+    concluded_value: Option<Scalar>,
 }
 
 /// A property of CycloneDX or an annotation of SPDX.
 #[derive(Deserialize)]
 struct Property {
-    name: Option<Value>,
+    name: Option<Scalar>,
     #[serde(alias = "comment")]
-    value: Option<Value>,
+    value: Option<Scalar>,
 }
 
 #[derive(Deserialize)]
@@ -131,51 +140,64 @@ struct Relationship {
     related_spdx_element: String,
 }
 
+impl Sift for Relationship {
+    /// The id of an element that the document describes.
+    type Kept = String;
+
+    fn sift(self, keep: &mut dyn FnMut(String) -> Result<(), String>) -> Result<(), String> {
+        let described =
+            described_in(&self.spdx_element_id, &self.relationship_type, &self.related_spdx_element);
+        described.map_or(Ok(()), |id| keep(allowance::own(id).map_err(|limit| limit.to_string())?))
+    }
+}
+
+/// Keeps the element and those within it, in the order of the document. The JSON parser limits the depth.
+impl Sift for Element<'_> {
+    type Kept = Component;
+
+    fn sift(mut self, keep: &mut dyn FnMut(Component) -> Result<(), String>) -> Result<(), String> {
+        let nested = kept(self.components.take());
+        keep(component(self).map_err(|error| error.to_string())?)?;
+        nested.into_iter().try_for_each(keep)
+    }
+
+    fn admit(count: usize) -> Result<(), String> {
+        component::admit(count).map_err(|limit| limit.to_string())
+    }
+}
+
 /// Reads a document that has `bomFormat`, `spdxVersion` or `@graph`.
 pub(super) fn read(text: &str) -> Result<Listing, SbomError> {
-    let document: Document = serde_json::from_str(text)?;
+    let document: Document<'_> = allowance::from_str(text)?;
     if document.bom_format.as_deref() == Some("CycloneDX") {
         let mut subject = document.metadata.and_then(|metadata| metadata.component);
         let of_subject = subject.as_mut().and_then(|subject| subject.components.take());
-        let components = flatten(each(of_subject).chain(each(document.components)))?;
-        return Ok(Listing { format: "CycloneDX", components, subjects: flatten(subject.into_iter())? });
+        let components = component::join(kept(of_subject), kept(document.components))?;
+        let subjects = Vec::from_iter(subject.map(component).transpose()?);
+        return Ok(Listing { format: "CycloneDX", components, subjects });
     }
-    let graph = document.graph.map(|_| spdx3::read(text)).transpose()?;
+    let graph = document.graph.map(|_| allowance::keep(|| spdx3::read(text))).transpose()?;
     if document.spdx_version.is_none() {
         return graph.ok_or(SbomError::UnknownJson);
     }
-    let mut described: BTreeSet<String> = each(document.document_describes).collect();
-    described.extend(
-        each(document.relationships).filter_map(|it| {
-            described_in(&it.spdx_element_id, &it.relationship_type, &it.related_spdx_element)
-        }),
-    );
+    let mut described = BTreeSet::new();
+    for id in each(document.document_describes).chain(kept(document.relationships)) {
+        insert_id(&mut described, &id)?;
+    }
     let mut listing =
-        Listing::spdx(flatten(each(document.packages).chain(each(document.files)))?, &described);
+        Listing::spdx(component::join(kept(document.packages), kept(document.files))?, &described);
     // A document of SPDX 3 can still have the version field of SPDX 2.
     if let Some(graph) = graph {
-        listing.components.extend(graph.components);
+        listing.components = component::join(listing.components, graph.components)?;
         listing.subjects.extend(graph.subjects);
     }
     Ok(listing)
 }
 
-/// The elements and those within them, in the order of the document. The JSON parser limits the depth.
-fn flatten(elements: impl Iterator<Item = Element>) -> Result<Vec<Component>, SbomError> {
-    let mut components = Vec::new();
-    for mut element in elements {
-        let nested = element.components.take();
-        components.push(component(element)?);
-        if let Some(nested) = nested {
-            components.extend(flatten(nested.into_iter())?);
-        }
-    }
-    Ok(components)
-}
-
-fn component(element: Element) -> Result<Component, SbomError> {
+fn component(element: Element<'_>) -> Result<Component, SbomError> {
     let mut references: Vec<_> = each(element.external_refs).filter_map(|it| it.identifier).collect();
-    let purl = element.purl.or_else(|| references.iter().find(|it| it.starts_with("pkg:")).cloned());
+    let external_purl = || references.iter().find(|it| it.starts_with("pkg:")).map(|it| allowance::own(it));
+    let purl = element.purl.map(Ok).or_else(external_purl).transpose()?;
     references.extend(string(element.package_url));
     references.extend([element.omnibor_id, element.swhid].into_iter().flatten().flat_map(|it| it.strings));
     let conclusions = objects(element.evidence).flat_map(|it| objects(it.identity));
@@ -203,22 +225,16 @@ fn component(element: Element) -> Result<Component, SbomError> {
     }
     for list in [element.properties, element.annotations, element.attribution_texts].into_iter().flatten() {
         if component.is_image() || has_package_property(list.get()) {
-            let Many::<Property> { strings, objects } = serde_json::from_str(list.get())?;
+            let Many::<Property> { strings, objects } = allowance::from_str(list.get())?;
             let parts = objects.into_iter().map(|it| [it.name, it.value].into_iter().filter_map(string));
             let joined = parts.map(|parts| parts.collect::<Vec<_>>().join(": "));
             component.properties.extend(strings.into_iter().chain(joined));
         }
     }
+    component.compact();
     Ok(component)
 }
 
 fn objects<T>(many: Boxed<T>) -> std::vec::IntoIter<T> {
     many.map(|many| many.objects).unwrap_or_default().into_iter()
-}
-
-fn string(value: Option<Value>) -> Option<String> {
-    match value? {
-        Value::String(text) => Some(text),
-        _ => None,
-    }
 }

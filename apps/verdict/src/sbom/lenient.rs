@@ -1,11 +1,14 @@
 //! JSON values whose shape varies between tools and between versions of a format.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::marker::PhantomData;
 
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
+
+use crate::allowance::{self, Scalar, Sift, Sifted, Text};
 
 /// The strings and objects in a value that is one of them or a list of them. Other values are ignored.
 pub(super) struct Many<T> {
@@ -41,6 +44,8 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for Many<T> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Self, A::Error> {
+        // This also covers a box around the value.
+        allowance::spend(2 * (size_of::<T>() + size_of::<Self>())).map_err(A::Error::custom)?;
         Ok(Self { objects: vec![T::deserialize(MapAccessDeserializer::new(map))?], ..self })
     }
 
@@ -70,38 +75,51 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for Many<T> {
 }
 
 /// The members of an object in the order of the document. Unlike a map, it keeps both values of a repeated key.
-pub(super) struct Members<T>(pub(super) Vec<(String, T)>);
+pub(super) struct Members<'a, T = &'a RawValue>(pub(super) Vec<(Cow<'a, str>, T)>);
 
-impl Members<&RawValue> {
+impl<T> Default for Members<'_, T> {
+    fn default() -> Self {
+        Self(Vec::new())
+    }
+}
+
+impl Members<'_> {
     pub(super) fn has(&self, key: &str) -> bool {
         self.0.iter().any(|(name, _)| name == key)
     }
 
-    /// Whether the value of `key` contains one of the lowercase `words`.
+    /// Whether the value of `key` contains one of the `words`, in any case.
     pub(super) fn mentions(&self, key: &str, words: &[&str]) -> bool {
-        let mut values =
-            self.0.iter().filter(|(name, _)| name == key).map(|(_, value)| value.get().to_lowercase());
-        values.any(|value| words.iter().any(|word| value.contains(word)))
+        let contains = |value: &RawValue, word: &str| {
+            value.get().as_bytes().windows(word.len()).any(|it| it.eq_ignore_ascii_case(word.as_bytes()))
+        };
+        self.0.iter().any(|(name, value)| name == key && words.iter().any(|word| contains(value, word)))
     }
 }
 
-impl<'de, T: Deserialize<'de>> Deserialize<'de> for Members<T> {
+impl<'de: 'a, 'a, T: Deserialize<'de>> Deserialize<'de> for Members<'a, T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(MembersVisitor(PhantomData))
+        deserializer
+            .deserialize_map(MembersVisitor(PhantomData))
+            .map(|members: Vec<(Cow<'de, str>, T)>| Members(members))
     }
 }
 
 struct MembersVisitor<T>(PhantomData<T>);
 
 impl<'de, T: Deserialize<'de>> Visitor<'de> for MembersVisitor<T> {
-    type Value = Members<T>;
+    type Value = Vec<(Cow<'de, str>, T)>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an object")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Members<T>, A::Error> {
-        std::iter::from_fn(|| map.next_entry().transpose()).collect::<Result<_, _>>().map(Members)
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        let mut members = Vec::new();
+        while let Some((Text(key), value)) = map.next_entry()? {
+            members.push((key, value));
+        }
+        Ok(members)
     }
 }
 
@@ -110,4 +128,18 @@ pub(super) type List<T> = Option<Vec<T>>;
 
 pub(super) fn each<T>(list: List<T>) -> impl DoubleEndedIterator<Item = T> {
     list.into_iter().flatten()
+}
+
+/// A [`List`] that can be as long as the document.
+pub(super) type LongList<T> = Option<Sifted<T>>;
+
+pub(super) fn kept<T: Sift>(list: LongList<T>) -> Vec<T::Kept> {
+    list.map(|list| list.0).unwrap_or_default()
+}
+
+pub(super) fn string(value: Option<Scalar>) -> Option<String> {
+    match value? {
+        Scalar::Text(text) => Some(text),
+        _ => None,
+    }
 }

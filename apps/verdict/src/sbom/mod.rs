@@ -3,10 +3,9 @@
 //!
 //! Contract: every component that has any identity becomes an artifact. Its key is its SHA-256 if the SBOM gives one, otherwise
 //! its package URL, otherwise its name and version. Every other identity that the SBOM gives becomes an alias. What the SBOM
-//! describes is not a component of itself.
+//! describes is not a component of itself. Every parser runs within an [allowance](crate::allowance).
 
 mod aliases;
-mod attested;
 mod component;
 mod coordinates;
 mod dependencies;
@@ -16,6 +15,8 @@ mod error;
 mod graph;
 mod json;
 mod lenient;
+#[cfg(test)]
+mod limit_tests;
 mod listing;
 mod scanners;
 mod sources;
@@ -27,7 +28,6 @@ mod tests;
 mod xml;
 mod yaml;
 
-pub(crate) use attested::decode_payload;
 pub use dependencies::Dependencies;
 pub use document::Sbom;
 pub use error::SbomError;

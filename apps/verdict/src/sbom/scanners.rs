@@ -2,18 +2,18 @@
 //! package URLs, one on each line.
 
 use serde::Deserialize;
-use serde_json::Value;
 
-use super::component::{Component, STREAM_PROPERTIES, TRIVY_PROPERTY};
+use super::component::{self, Component, STREAM_PROPERTIES, TRIVY_PROPERTY};
 use super::error::SbomError;
-use super::lenient::{List, Many, Members, each};
+use super::lenient::{List, LongList, Many, Members, each, kept, string};
 use super::listing::Listing;
+use crate::allowance::{self, Limit, Scalar, Sift};
 use crate::package::Package;
 
 #[derive(Deserialize)]
 struct SyftDocument {
-    artifacts: List<SyftPackage>,
-    files: List<SyftFile>,
+    artifacts: LongList<SyftPackage>,
+    files: LongList<SyftFile>,
     source: Option<SyftSource>,
 }
 
@@ -30,7 +30,7 @@ struct SyftPackage {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct SyftMetadata {
-    modularity_label: Option<Value>,
+    modularity_label: Option<Scalar>,
 }
 
 #[derive(Deserialize)]
@@ -77,7 +77,7 @@ struct TrivyReport {
 #[serde(default, rename_all = "PascalCase")]
 struct TrivyResult {
     class: String,
-    packages: List<TrivyPackage>,
+    packages: LongList<TrivyPackage>,
 }
 
 #[derive(Default, Deserialize)]
@@ -88,10 +88,10 @@ struct TrivyPackage {
     identifier: TrivyIdentifier,
     /// As `algorithm:HEX`.
     digest: String,
-    src_name: Value,
-    src_epoch: Value,
-    src_version: Value,
-    src_release: Value,
+    src_name: Scalar,
+    src_epoch: Scalar,
+    src_version: Scalar,
+    src_release: Scalar,
 }
 
 #[derive(Default, Deserialize)]
@@ -102,13 +102,15 @@ struct TrivyIdentifier {
 }
 
 #[derive(Deserialize)]
-struct Snapshot {
-    manifests: Option<Members<Manifest>>,
+struct Snapshot<'a> {
+    #[serde(borrow)]
+    manifests: Option<Members<'a, Manifest<'a>>>,
 }
 
 #[derive(Deserialize)]
-struct Manifest {
-    resolved: Option<Members<Dependency>>,
+struct Manifest<'a> {
+    #[serde(borrow)]
+    resolved: Option<Members<'a, Dependency>>,
 }
 
 #[derive(Deserialize)]
@@ -130,9 +132,9 @@ impl TrivyPackage {
             [("Name", src_name), ("Epoch", src_epoch), ("Version", src_version), ("Release", src_release)];
         // Trivy writes the same fields as properties in CycloneDX.
         let properties = source.into_iter().filter_map(|(field, value)| match value {
-            Value::String(text) => Some(format!("{TRIVY_PROPERTY}{field}: {text}")),
-            Value::Number(number) => Some(format!("{TRIVY_PROPERTY}{field}: {number}")),
-            _ => None,
+            Scalar::Text(text) => Some(format!("{TRIVY_PROPERTY}{field}: {text}")),
+            Scalar::Number(number) => Some(format!("{TRIVY_PROPERTY}{field}: {number}")),
+            Scalar::Other => None,
         });
         Component {
             other_id: identifier.uid,
@@ -150,21 +152,47 @@ impl TrivyPackage {
     }
 }
 
-/// Reads the output of `syft -o syft-json`.
-pub(super) fn syft(text: &str) -> Result<Listing, SbomError> {
-    let document: SyftDocument = serde_json::from_str(text)?;
-    let packages = each(document.artifacts).map(|SyftPackage { id, name, version, purl, metadata }| {
-        let labels = metadata.objects.iter().filter_map(|it| it.modularity_label.as_ref()?.as_str());
+impl SyftPackage {
+    fn component(self) -> Component {
+        let Self { id, name, version, purl, metadata } = self;
+        let labels = metadata.objects.into_iter().filter_map(|it| string(it.modularity_label));
         let properties = labels.map(|label| format!("{}: {label}", STREAM_PROPERTIES[0])).collect();
         Component { other_id: id, name, version, purl, properties, ..Component::default() }
-    });
-    let files = each(document.files).map(|file| Component {
-        name: file.location.path,
-        hashes: each(file.digests).map(|digest| (digest.algorithm, digest.value)).collect(),
-        ..Component::default()
-    });
-    // Directories and links have no digest.
-    let components = packages.chain(files.filter(|file| !file.hashes.is_empty())).collect();
+    }
+}
+
+impl SyftFile {
+    /// Directories and links have no digest.
+    fn component(self) -> Option<Component> {
+        let hashes: Vec<_> = each(self.digests).map(|digest| (digest.algorithm, digest.value)).collect();
+        (!hashes.is_empty()).then(|| Component { name: self.location.path, hashes, ..Component::default() })
+    }
+}
+
+/// Lets a list of these types keep only their components.
+macro_rules! sift_components {
+    ($($element:ty),*) => {$(
+        impl Sift for $element {
+            type Kept = Component;
+
+            fn sift(self, keep: &mut dyn FnMut(Component) -> Result<(), String>) -> Result<(), String> {
+                let component: Option<Component> = self.component().into();
+                component.map_or(Ok(()), keep)
+            }
+
+            fn admit(count: usize) -> Result<(), String> {
+                component::admit(count).map_err(|limit| limit.to_string())
+            }
+        }
+    )*};
+}
+
+sift_components!(SyftPackage, SyftFile, TrivyPackage);
+
+/// Reads the output of `syft -o syft-json`.
+pub(super) fn syft(text: &str) -> Result<Listing, SbomError> {
+    let document: SyftDocument = allowance::from_str(text)?;
+    let components = component::join(kept(document.artifacts), kept(document.files))?;
     let subjects =
         document.source.and_then(|source| source.metadata).into_iter().map(Image::component).collect();
     Ok(Listing { format: "Syft", components, subjects })
@@ -172,10 +200,13 @@ pub(super) fn syft(text: &str) -> Result<Listing, SbomError> {
 
 /// Reads the output of `trivy --format json`.
 pub(super) fn trivy(text: &str) -> Result<Listing, SbomError> {
-    let report: TrivyReport = serde_json::from_str(text)?;
-    let packages =
-        each(report.results).filter(|it| it.class.ends_with("-pkgs")).flat_map(|it| each(it.packages));
-    let components: Vec<_> = packages.map(TrivyPackage::component).collect();
+    let report: TrivyReport = allowance::from_str(text)?;
+    let mut components = Vec::new();
+    for package in
+        each(report.results).filter(|it| it.class.ends_with("-pkgs")).flat_map(|it| kept(it.packages))
+    {
+        component::add(&mut components, package)?;
+    }
     if components.is_empty() {
         return Err(SbomError::NoPackageList);
     }
@@ -188,28 +219,32 @@ pub(super) fn trivy(text: &str) -> Result<Listing, SbomError> {
 
 /// Reads the output of `syft -o github-json` and `trivy --format github`.
 pub(super) fn github(text: &str) -> Result<Listing, SbomError> {
-    let snapshot: Snapshot = serde_json::from_str(text)?;
+    let snapshot: Snapshot<'_> = allowance::from_str(text)?;
     let manifests = snapshot.manifests.into_iter().flat_map(|manifests| manifests.0);
     let dependencies =
         manifests.filter_map(|(_, manifest)| manifest.resolved).flat_map(|resolved| resolved.0);
-    let components = dependencies.map(|(name, dependency)| Component {
-        name,
-        purl: dependency.package_url.unwrap_or_default(),
-        ..Component::default()
-    });
-    Ok(Listing { format: "GitHub", components: components.collect(), subjects: Vec::new() })
+    let mut components = Vec::new();
+    for (name, dependency) in dependencies {
+        let (name, purl) = (allowance::own(&name)?, dependency.package_url.unwrap_or_default());
+        component::add(&mut components, Component { name, purl, ..Component::default() })?;
+    }
+    Ok(Listing { format: "GitHub", components, subjects: Vec::new() })
 }
 
 /// Reads the output of `syft -o purls`. Blank lines and comments are allowed.
 pub(super) fn purls(text: &str) -> Result<Listing, SbomError> {
-    let components = url_lines(text).map(|(number, line)| {
+    let mut components = Vec::new();
+    for (number, line) in url_lines(text) {
+        if line.len() > Limit::FIELD {
+            return Err(allowance::exceed(Limit::Field).into());
+        }
         // A second URL or a comment on the line would become part of the version, which then matches nothing.
         if Package::parse(line).is_none() || line.contains(char::is_whitespace) {
             return Err(SbomError::InvalidUrl(number));
         }
-        Ok(Component { purl: line.to_owned(), ..Component::default() })
-    });
-    Ok(Listing { format: "purls", components: components.collect::<Result<_, _>>()?, subjects: Vec::new() })
+        component::add(&mut components, Component { purl: allowance::own(line)?, ..Component::default() })?;
+    }
+    Ok(Listing { format: "purls", components, subjects: Vec::new() })
 }
 
 pub(super) fn is_purls(text: &str) -> bool {

@@ -4,17 +4,21 @@
 
 use std::collections::BTreeSet;
 
-use super::component::Component;
+use super::component::{self, Component};
 use super::error::SbomError;
 use super::graph::{Graph, Node, Value};
-use super::listing::Listing;
+use super::listing::{Listing, insert_id};
 use super::terms::Property;
+use crate::allowance;
 
 /// Components can share a node, whose values are copied for each. This limits the copies to a multiple of the document's size.
 const MAX_EXPANSION: usize = 16;
 
+/// What a string takes in a list that grows, without its text.
+const VALUE_SIZE: usize = 96;
+
 struct Reader<'a> {
-    graph: &'a Graph,
+    graph: &'a Graph<'a>,
     /// How many more bytes may be read from the graph.
     remaining: usize,
 }
@@ -27,29 +31,30 @@ pub(super) fn read(text: &str) -> Result<Listing, SbomError> {
     let mut described = BTreeSet::new();
     for node in &graph.nodes {
         for root in node.values(Property::RootElement) {
-            described.extend(match root {
-                Value::Text(id) => Some(id.clone()),
-                inline => graph.resolve(inline).first().map(|it| it.id.clone()),
-            });
+            let id = match root {
+                Value::Text(id) => Some(id),
+                inline => graph.resolve(inline).first().map(|it| &it.id),
+            };
+            id.map_or(Ok(()), |id| insert_id(&mut described, id))?;
         }
-        let component = reader.component(node).map_err(|problem| {
-            let id = if node.id.is_empty() { "without an id" } else { &node.id };
+        let component = allowance::keep(|| reader.component(node)).map_err(|problem| {
+            let id = if node.id.is_empty() { "without an id" } else { &*node.id };
             SbomError::Graph(format!("the element {id}: {problem}"))
         })?;
-        components.extend(component);
+        component.map_or(Ok(()), |it| component::add(&mut components, it))?;
     }
     Ok(Listing::spdx(components, &described))
 }
 
 impl<'a> Reader<'a> {
     /// Returns `None` for other elements, such as relationships and people.
-    fn component(&mut self, node: &'a Node) -> Result<Option<Component>, String> {
+    fn component(&mut self, node: &'a Node<'a>) -> Result<Option<Component>, String> {
         if !is_component(node, &self.names(node, Property::Type)?) {
             return Ok(None);
         }
         let mut component = Component {
-            id: node.id.clone(),
-            other_id: node.id.clone(),
+            id: node.id.to_string(),
+            other_id: node.id.to_string(),
             name: self.single(node, Property::Name, "name")?.unwrap_or_default(),
             version: self.single(node, Property::Version, "software_packageVersion")?.unwrap_or_default(),
             downloads: self.texts(node, Property::DownloadLocation)?,
@@ -75,11 +80,12 @@ impl<'a> Reader<'a> {
             component.references.extend(self.texts(method, Property::ContentIdentifierValue)?);
             component.hashes.extend(self.hash(method)?);
         }
+        component.compact();
         Ok(Some(component))
     }
 
     /// Returns `None` for other integrity methods. A verification code looks like a hash, but is not that of the package's bytes.
-    fn hash(&mut self, method: &Node) -> Result<Option<(String, String)>, String> {
+    fn hash(&mut self, method: &Node<'_>) -> Result<Option<(String, String)>, String> {
         let types = self.names(method, Property::Type)?;
         let is_implied = types.is_empty() && !method.has(Property::ContentIdentifierValue);
         if !is_implied && !types.iter().any(|it| it == "Hash") {
@@ -89,10 +95,15 @@ impl<'a> Reader<'a> {
             self.single(method, Property::Algorithm, "algorithm")?.ok_or("a hash has no algorithm")?;
         let value =
             self.single(method, Property::HashValue, "hashValue")?.ok_or("a hash has no hashValue")?;
-        Ok(Some((self.graph.terms.name(&algorithm).into_owned(), value)))
+        Ok(Some((self.name(&algorithm)?, value)))
     }
 
-    fn linked(&mut self, node: &Node, property: Property, term: &str) -> Result<Vec<&'a Node>, String> {
+    fn linked(
+        &mut self,
+        node: &Node<'_>,
+        property: Property,
+        term: &str,
+    ) -> Result<Vec<&'a Node<'a>>, String> {
         let mut nodes = Vec::new();
         for value in node.values(property) {
             let found = self.resolve(value)?;
@@ -106,13 +117,14 @@ impl<'a> Reader<'a> {
         Ok(nodes)
     }
 
-    fn resolve(&mut self, value: &Value) -> Result<Vec<&'a Node>, String> {
+    fn resolve(&mut self, value: &Value<'_>) -> Result<Vec<&'a Node<'a>>, String> {
         let nodes = self.graph.resolve(value);
-        self.spend(nodes.len())?;
+        // Looking up an id compares it with others.
+        self.spend(nodes.len(), if let Value::Text(id) = value { id.len() } else { 0 })?;
         Ok(nodes)
     }
 
-    fn single(&mut self, node: &Node, property: Property, term: &str) -> Result<Option<String>, String> {
+    fn single(&mut self, node: &Node<'_>, property: Property, term: &str) -> Result<Option<String>, String> {
         let mut texts = self.texts(node, property)?;
         if texts.len() < node.values(property).len() {
             return Err(format!("{term} is not a string"));
@@ -125,24 +137,40 @@ impl<'a> Reader<'a> {
     }
 
     /// The values of a property whose range is a class or a vocabulary.
-    fn names(&mut self, node: &Node, property: Property) -> Result<Vec<String>, String> {
+    fn names(&mut self, node: &Node<'_>, property: Property) -> Result<Vec<String>, String> {
         let texts = self.texts(node, property)?;
-        Ok(texts.iter().map(|it| self.graph.terms.name(it).into_owned()).collect())
+        texts.iter().map(|it| self.name(it)).collect()
     }
 
-    fn texts(&mut self, node: &Node, property: Property) -> Result<Vec<String>, String> {
+    fn name(&self, written: &str) -> Result<String, String> {
+        self.graph
+            .terms
+            .name(written)
+            .and_then(|name| allowance::own(&name))
+            .map_err(|limit| limit.to_string())
+    }
+
+    fn texts(&mut self, node: &Node<'_>, property: Property) -> Result<Vec<String>, String> {
         let mut texts = Vec::new();
-        self.spend(node.values(property).len())?;
+        self.spend(node.values(property).len(), 0)?;
         for value in node.values(property) {
             if let Value::Text(text) = value {
-                self.spend(text.len())?;
-                texts.push(text.clone());
+                self.count(text.len())?;
+                self.spend(0, text.len())?;
+                texts.push(text.to_string());
             }
         }
         Ok(texts)
     }
 
-    fn spend(&mut self, bytes: usize) -> Result<(), String> {
+    /// Charges the allowance for values that are put into lists, and for a text that may be copied twice.
+    fn spend(&mut self, values: usize, text: usize) -> Result<(), String> {
+        self.count(values)?;
+        let bytes = values.saturating_mul(VALUE_SIZE).saturating_add(2 * text);
+        allowance::work(bytes).and_then(|()| allowance::spend(bytes)).map_err(|limit| limit.to_string())
+    }
+
+    fn count(&mut self, bytes: usize) -> Result<(), String> {
         let remaining = self.remaining.checked_sub(bytes);
         self.remaining = remaining.ok_or("too many elements share its identifiers; write them in place")?;
         Ok(())
@@ -150,7 +178,7 @@ impl<'a> Reader<'a> {
 }
 
 /// Only packages have a package URL, whichever subclass they are of. An element without a type could be a package too.
-fn is_component(node: &Node, types: &[String]) -> bool {
+fn is_component(node: &Node<'_>, types: &[String]) -> bool {
     let identifying = [
         Property::Name,
         Property::Version,

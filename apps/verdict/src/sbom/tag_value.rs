@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::component::Component;
+use super::component::{self, Component, is_cpe};
 use super::error::SbomError;
-use super::listing::{Listing, described_in};
+use super::listing::{Listing, described_in, insert_id};
+use crate::allowance::{own, push};
 
 pub(super) fn read(text: &str) -> Result<Listing, SbomError> {
     let (mut components, mut described) = (Vec::<Component>::new(), BTreeSet::new());
@@ -18,31 +19,36 @@ pub(super) fn read(text: &str) -> Result<Listing, SbomError> {
         if is_open && !lines.any(|(_, line)| line.contains("</text>")) {
             return Err(SbomError::UnclosedText(number));
         }
-        let value = value.trim().trim_start_matches("<text>").trim_end_matches("</text>").to_owned();
-        let words: Vec<&str> = value.split_whitespace().collect();
+        let value = value.trim().trim_start_matches("<text>").trim_end_matches("</text>");
+        let words = first_words(value);
         match (tag.trim(), words.as_slice(), components.last_mut()) {
             ("PackageName" | "FileName", ..) => {
-                components.push(Component { name: value, ..Component::default() })
+                component::add(&mut components, Component { name: own(value)?, ..Component::default() })?;
             }
             ("Relationship", [from, relationship, to], _) => {
-                described.extend(described_in(from, relationship, to))
+                described_in(from, relationship, to).map_or(Ok(()), |id| insert_id(&mut described, id))?;
             }
-            ("SPDXID", _, Some(last)) => last.id = value,
-            ("PackageVersion", _, Some(last)) => last.version = value,
-            ("ExternalRef", [_, "purl", purl], Some(last)) if last.purl.is_empty() => {
-                last.purl.push_str(purl)
+            ("SPDXID", _, Some(last)) => last.id = own(value)?,
+            ("PackageVersion", _, Some(last)) => last.version = own(value)?,
+            ("ExternalRef", [_, "purl", purl], Some(last)) if last.purl.is_empty() => last.purl = own(purl)?,
+            ("ExternalRef", [_, _, locator, ..], Some(last)) if !is_cpe(locator) => {
+                push(&mut last.references, own(locator)?)?;
             }
-            ("ExternalRef", [_, _, locator, ..], Some(last)) => last.references.push((*locator).to_owned()),
-            ("PackageDownloadLocation", _, Some(last)) => last.downloads.push(value),
-            ("PackageSourceInfo", _, Some(last)) => last.source_info.push(value),
-            ("PrimaryPackagePurpose", _, Some(last)) => last.add_type(&value),
-            ("PackageAttributionText", _, Some(last)) => last.properties.push(value),
+            ("PackageDownloadLocation", _, Some(last)) => push(&mut last.downloads, own(value)?)?,
+            ("PackageSourceInfo", _, Some(last)) => push(&mut last.source_info, own(value)?)?,
+            ("PrimaryPackagePurpose", _, Some(last)) => last.add_type(value),
+            ("PackageAttributionText", _, Some(last)) => push(&mut last.properties, own(value)?)?,
             ("PackageChecksum" | "FileChecksum", _, Some(last)) => {
                 let (algorithm, hex) = value.split_once(':').ok_or(SbomError::MissingAlgorithm(number))?;
-                last.hashes.push((algorithm.to_owned(), hex.to_owned()));
+                push(&mut last.hashes, (own(algorithm)?, own(hex)?))?;
             }
             _ => {}
         }
     }
     Ok(Listing::spdx(components, &described))
+}
+
+/// No value that is read has more than three words, and a fourth shows that there are more.
+pub(super) fn first_words(value: &str) -> Vec<&str> {
+    value.split_whitespace().take(4).collect()
 }

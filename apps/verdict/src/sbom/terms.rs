@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use crate::allowance::{self, Limit};
+
 /// A longer definition is not an IRI of SPDX, and would be copied for each use.
 const MAX_DEFINITION: usize = 256;
 
@@ -65,9 +67,9 @@ pub(super) struct Terms(BTreeMap<String, String>);
 
 impl Terms {
     /// Adds the definitions in the value of a `@context`.
-    pub(super) fn define(&mut self, context: &Value) {
+    pub(super) fn define(&mut self, context: &Value) -> Result<(), Limit> {
         for item in context.as_array().into_iter().flatten() {
-            self.define(item);
+            self.define(item)?;
         }
         for (term, definition) in context.as_object().into_iter().flatten() {
             let target = definition.as_str().or_else(|| definition["@id"].as_str());
@@ -76,25 +78,32 @@ impl Terms {
                 && target.len() <= MAX_DEFINITION
                 && Property::of(term).is_none()
             {
+                if !self.0.contains_key(term) {
+                    allowance::spend(4 * size_of::<String>() + term.len() + MAX_DEFINITION)?;
+                }
                 self.0.insert(term.clone(), target.to_owned());
             }
             if let Some(scoped) = definition.get("@context") {
-                self.define(scoped);
+                self.define(scoped)?;
             }
         }
+        Ok(())
     }
 
     /// The name that SPDX's context has for a property, a class or an entry of a vocabulary.
-    pub(super) fn name<'a>(&self, written: &'a str) -> Cow<'a, str> {
+    pub(super) fn name<'a>(&self, written: &'a str) -> Result<Cow<'a, str>, Limit> {
+        if written.len() > Limit::FIELD {
+            return Err(allowance::exceed(Limit::Field));
+        }
         let defined = self.0.get(written);
         let iri = defined.map_or(written, String::as_str);
         let expanded =
             iri.split_once(':').and_then(|(prefix, rest)| Some(self.0.get(prefix)?.clone() + rest));
-        match (compact(expanded.as_deref().unwrap_or(iri)), defined) {
+        Ok(match (compact(expanded.as_deref().unwrap_or(iri)), defined) {
             (Some(name), _) => name.into(),
             (None, Some(target)) if !target.contains(':') => target.clone().into(),
             (None, _) => written.into(),
-        }
+        })
     }
 }
 

@@ -5,10 +5,12 @@ use std::error::Error;
 use quick_xml::Reader;
 use quick_xml::escape::unescape;
 use quick_xml::events::{BytesStart, Event};
+use quick_xml::parser::{ElementParser, Parser as _};
 
-use super::component::{Component, ExternalReference, has_package_property};
+use super::component::{self, Component, ExternalReference, has_package_property};
 use super::error::SbomError;
 use super::listing::Listing;
+use crate::allowance::{self, Heap as _, Limit};
 
 /// What an open element is. The numbers are places in the list of components.
 #[derive(Clone, Copy)]
@@ -36,6 +38,8 @@ struct Bom {
     subjects: Vec<usize>,
     /// The external reference that is open.
     reference: ExternalReference,
+    /// What the parser held when the last component began.
+    held_before: usize,
 }
 
 pub(super) fn read(text: &str) -> Result<Listing, SbomError> {
@@ -53,28 +57,52 @@ pub(super) fn read(text: &str) -> Result<Listing, SbomError> {
     Ok(Listing { format: "CycloneDX", components, subjects })
 }
 
+/// Reads an event. It charges each element that begins, and the caller releases its [`open_size`] when it ends.
+pub(super) fn next_event<'a>(reader: &mut Reader<&'a [u8]>) -> Result<Event<'a>, Box<dyn Error>> {
+    // The reader copies the name in a tag before it returns, so the tag is measured first.
+    if let Some(start @ [b'<', second, ..]) = reader.get_ref().get(..Limit::XML)
+        && !matches!(second, b'!' | b'?')
+        && ElementParser::default().feed(start).is_none()
+    {
+        return Err(allowance::exceed(Limit::Xml).into());
+    }
+    let event = reader.read_event()?;
+    if let Event::Start(element) = &event {
+        allowance::spend(open_size(element.name().as_ref()))?;
+    }
+    Ok(event)
+}
+
+/// What the reader and its caller hold for an open element.
+pub(super) const fn open_size(name: &str) -> usize {
+    160 + 4 * name.len()
+}
+
 fn parse(reader: &mut Reader<&[u8]>) -> Result<Bom, Box<dyn Error>> {
     let (mut bom, mut open, mut has_ended, mut field) = (Bom::default(), Vec::new(), false, String::new());
     loop {
         let is_in_field = matches!(open.last(), Some(Open::Field(..)));
-        match reader.read_event()? {
-            Event::Start(element) => open.push(bom.begin(open.last().copied(), &element)?),
-            Event::End(_) => {
+        match next_event(reader)? {
+            Event::Start(element) => {
+                let opened = bom.begin(open.last().copied(), &element)?;
+                if !matches!(opened, Open::Other) {
+                    // It may add its attributes to the lists of a component.
+                    allowance::spend(256 + 2 * element.len())?;
+                }
+                open.push(opened);
+            }
+            Event::End(element) => {
                 let ended = open.pop();
                 has_ended = matches!(ended, Some(Open::Bom));
-                match ended {
-                    Some(Open::Field(place, set)) => {
-                        set(&mut bom.components[place], &mut bom.reference, std::mem::take(&mut field));
-                    }
-                    Some(Open::Reference(place)) => {
-                        bom.components[place].add_external_reference(std::mem::take(&mut bom.reference));
-                    }
-                    _ => {}
-                }
+                bom.end(ended, &mut field)?;
+                allowance::release(open_size(element.name().as_ref()));
             }
-            Event::Text(text) if is_in_field => field.push_str(&text),
-            Event::CData(text) if is_in_field => field.push_str(&text),
-            Event::GeneralRef(name) if is_in_field => field.push_str(&unescape(&format!("&{};", &*name))?),
+            Event::Text(text) if is_in_field => field.push_str(admit(&field, &text)?),
+            Event::CData(text) if is_in_field => field.push_str(admit(&field, &text)?),
+            Event::GeneralRef(name) if is_in_field => {
+                let reference = format!("&{};", admit(&field, &name)?);
+                field.push_str(&unescape(&reference)?);
+            }
             Event::Eof if has_ended && open.is_empty() => return Ok(bom),
             Event::Eof => return Err("it ends before </bom>".into()),
             _ => {}
@@ -82,7 +110,33 @@ fn parse(reader: &mut Reader<&[u8]>) -> Result<Bom, Box<dyn Error>> {
     }
 }
 
+/// Charges more text of a field. A package URL is stored twice, in strings that have spare capacity.
+fn admit<'a>(field: &str, text: &'a str) -> Result<&'a str, Limit> {
+    if field.len() + text.len() > Limit::XML {
+        return Err(allowance::exceed(Limit::Xml));
+    }
+    allowance::spend(3 * text.len()).map(|()| text)
+}
+
 impl Bom {
+    fn end(&mut self, ended: Option<Open>, field: &mut String) -> Result<(), Limit> {
+        match ended {
+            Some(Open::Field(place, set)) => {
+                set(&mut self.components[place], &mut self.reference, std::mem::take(field));
+            }
+            Some(Open::Reference(place)) => {
+                self.components[place].add_external_reference(std::mem::take(&mut self.reference));
+            }
+            // Unless it contains other components, its actual size replaces the estimates for its elements.
+            Some(Open::Component(place)) if place + 1 == self.components.len() => {
+                self.components[place].compact();
+                allowance::settle(self.held_before + self.components[place].heap())?;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
     fn begin(&mut self, parent: Option<Open>, element: &BytesStart<'_>) -> Result<Open, Box<dyn Error>> {
         Ok(match (parent, element.local_name().as_ref()) {
             (None, "bom") => Open::Bom,
@@ -92,10 +146,9 @@ impl Bom {
             (Some(Open::Metadata | Open::Components), "component") => {
                 let place = self.components.len();
                 self.subjects.extend(matches!(parent, Some(Open::Metadata)).then_some(place));
-                self.components.push(Component {
-                    other_id: attribute(element, "bom-ref").unwrap_or_default(),
-                    ..Component::default()
-                });
+                let other_id = attribute(element, "bom-ref").unwrap_or_default();
+                component::add(&mut self.components, Component { other_id, ..Component::default() })?;
+                self.held_before = allowance::held();
                 self.components[place].add_type(&attribute(element, "type").unwrap_or_default());
                 Open::Component(place)
             }
