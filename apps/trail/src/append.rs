@@ -26,6 +26,8 @@ pub struct AppendOptions {
     pub put: PutOptions,
     /// Makes it safe to repeat the call, also after a rotation, as long as the rotated ledger is not dropped.
     pub idempotency_key: Option<Vec<u8>>,
+    /// Whether the caller has just generated that key, so that it is not looked up in ledgers that were rotated before the call.
+    pub is_key_new: bool,
     /// As [`Transaction::timeout`]. It applies to each step of a call that meets a rotation.
     pub timeout: Option<Duration>,
     pub wait: Wait,
@@ -133,8 +135,9 @@ impl Route {
         let mut request =
             Request { stream, events, options, key, started: clock::now(), unchecked: Vec::new() };
         let mut trail = within(options.timeout, self.trail()).await?;
-        // A key that was made here cannot be in any ledger yet.
-        let mut checked = if options.idempotency_key.is_some() { 0 } else { trail.members().len() - 1 };
+        // A new key cannot be in any ledger yet.
+        let may_be_used = options.idempotency_key.is_some() && !options.is_key_new;
+        let mut checked = if may_be_used { 0 } else { trail.members().len() - 1 };
         loop {
             let rotated = &trail.members()[checked..trail.members().len() - 1];
             checked += rotated.len();

@@ -1,14 +1,8 @@
 //! Finds the ledgers of a trail in `_system`.
 
-use std::collections::BTreeMap;
-
-use futures::future::try_join_all;
 use quorate_client::{Client, Error, Ledger, Micros, Rotation};
 
 use crate::names;
-
-/// The number of ledgers whose freezes are read concurrently, since their names can be predicted.
-const READ_AHEAD: u32 = 16;
 
 /// The ledgers of a trail, as of the last [`Trail::refresh`]. There is at least one, and a trail only ever grows at its end.
 #[derive(Debug, Clone)]
@@ -58,34 +52,14 @@ impl Trail {
             return Ok(false);
         }
         let known = self.members.len();
-        let mut rotations = BTreeMap::new();
-        loop {
-            let current = self.current().name().to_owned();
-            if !rotations.contains_key(&current) {
-                // Most trails have not changed, so the first read asks for one ledger only.
-                let count = if self.members.len() == known { 1 } else { READ_AHEAD };
-                rotations = self.read_rotations(count).await?;
-            }
-            let Some(rotation) = rotations.remove(&current).flatten() else {
-                return Ok(self.members.len() > known);
-            };
+        for rotation in Box::pin(self.client().rotations_from(self.current().name())).await? {
             let ledger = self.client().ledger(&rotation.successor);
             let next = Member { ledger, since: Some(rotation.time), rotation: None };
             let last = self.members.len() - 1;
             self.members[last].rotation = Some(rotation);
             self.members.push(next);
         }
-    }
-
-    /// Reads whether the current ledger, and those that would follow it, were rotated.
-    async fn read_rotations(&self, count: u32) -> Result<BTreeMap<String, Option<Rotation>>, Error> {
-        let (trail, first) = names::split(self.current().name());
-        let ledgers = (first..first + count).filter_map(|number| names::member(trail, number).ok());
-        let reads = ledgers.map(|ledger| async {
-            let rotation = self.client().rotation_of(&ledger).await?;
-            Ok::<_, Error>((ledger, rotation))
-        });
-        Ok(try_join_all(reads).await?.into_iter().collect())
+        Ok(self.members.len() > known)
     }
 
     /// The name that was opened.

@@ -187,8 +187,12 @@ async fn append_arguments(
     fill_random(&mut random)?;
     let name = args.idempotency_key.clone().unwrap_or_else(|| hex::encode(random));
     let events: Vec<_> = args.events.iter().map(|event| Bytes::copy_from_slice(event.as_bytes())).collect();
-    let options =
-        AppendOptions { put, idempotency_key: Some(name.clone().into()), ..AppendOptions::default() };
+    let options = AppendOptions {
+        put,
+        idempotency_key: Some(name.clone().into()),
+        is_key_new: args.idempotency_key.is_none(),
+        ..AppendOptions::default()
+    };
     match Route::new(&session.ledger).append(&args.stream, &events, &options).await {
         Ok(Appended { ledger, keys, index, known, unchecked, .. }) => {
             if args.idempotency_key.is_some() && !known && !unchecked.is_empty() {

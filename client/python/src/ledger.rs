@@ -139,6 +139,7 @@ impl Ledger {
         let options = AppendOptions {
             put: PutOptions { content_type, ..PutOptions::new() },
             idempotency_key,
+            is_key_new: false,
             timeout: timeout.map(seconds).transpose()?,
             wait: if certified { Wait::Certified } else { Wait::Committed },
         };

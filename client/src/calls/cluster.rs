@@ -15,6 +15,7 @@ use quorate_time::clock::{self, Deadline};
 use quorate_verifier::registry::{self, LedgerRecord};
 
 use super::dropped;
+use super::scan::MAX_PAGE;
 use crate::client::Client;
 use crate::error::{Distrust, Error, Outcome};
 use crate::options::ReadOptions;
@@ -106,22 +107,28 @@ impl Client {
             |name: &str| claimed.iter().find(|ledger| ledger.name == name).and_then(|ledger| ledger.size);
         let system = self.ledger(LedgerName::SYSTEM);
         let query = Query::Prefix(registry::PREFIX.to_vec());
-        let entries = system.scan(query, ReadOptions::new()).all().await?;
+        let entries = system.scan(query, ReadOptions::new()).page_size(MAX_PAGE).all().await?;
         let mut freezes = self.freezes(answered.replica.endpoint()).await?;
         // Only a frozen ledger can be dropped, so most clusters need no further call.
         let mut dropped = BTreeMap::new();
         let mut expired = BTreeSet::new();
         if !freezes.is_empty() {
-            let records =
-                system.scan(Query::Prefix(DROPPED_PREFIX.to_vec()), ReadOptions::new()).all().await?;
+            let records = system
+                .scan(Query::Prefix(DROPPED_PREFIX.to_vec()), ReadOptions::new())
+                .page_size(MAX_PAGE)
+                .all()
+                .await?;
             for record in records.into_iter().filter_map(|entry| entry.value) {
                 let ledger = dropped::parse(&record.value)?;
                 dropped.insert(ledger.name().to_string(), ledger.location().to_owned());
             }
         }
         if !dropped.is_empty() {
-            let records =
-                system.scan(Query::Prefix(EXPIRED_PREFIX.to_vec()), ReadOptions::new()).all().await?;
+            let records = system
+                .scan(Query::Prefix(EXPIRED_PREFIX.to_vec()), ReadOptions::new())
+                .page_size(MAX_PAGE)
+                .all()
+                .await?;
             expired.extend(records.into_iter().map(|entry| entry.key.slice(EXPIRED_PREFIX.len()..)));
         }
         // Like `_system`, the audit trail is the cluster's own.
@@ -148,7 +155,8 @@ impl Client {
     /// Reads the documents under `frozen/` in `_system`, by ledger. They are proven complete.
     async fn freezes(&self, endpoint: &Arc<str>) -> Result<BTreeMap<String, Freeze>, Error> {
         let query = Query::Prefix(FROZEN_PREFIX.to_vec());
-        let entries = self.ledger(LedgerName::SYSTEM).scan(query, ReadOptions::new()).all().await?;
+        let entries =
+            self.ledger(LedgerName::SYSTEM).scan(query, ReadOptions::new()).page_size(MAX_PAGE).all().await?;
         let documents = entries.into_iter().filter_map(|entry| entry.value);
         documents
             .map(|document| {

@@ -2,13 +2,15 @@
 //!
 //! `_system` proves it. A client that cannot obtain that proof asks all nodes for their [claims](super::rotation_claims).
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use quorate_core::frozen::frozen_key;
+use quorate_core::frozen::{FROZEN_PREFIX, frozen_key};
 use quorate_core::name::LedgerName;
 use quorate_core::position::{LogIndex, Micros};
+use quorate_core::state_tree::Query;
 use quorate_core::trail;
 use quorate_time::clock;
 
@@ -69,6 +71,25 @@ impl Client {
             state.rotation.refusal.get_or_init(|| Error::rotated(ledger));
         }
         Ok(rotation)
+    }
+
+    /// Proves the rotation of a ledger, that of its successor and so on, up to the ledger that was current when this call began.
+    ///
+    /// # Errors
+    /// As [`Client::rotation_of`].
+    pub async fn rotations_from(&self, ledger: &str) -> Result<Vec<Rotation>, Error> {
+        // Most ledgers were not rotated, and a client without access to `_system` can find that out too.
+        let Some(first) = self.rotation_of(ledger).await? else { return Ok(Vec::new()) };
+        let key = |name: &str| [FROZEN_PREFIX, name.as_bytes()].concat();
+        // The names of later ledgers sort by their numbers, and `:` follows the digits.
+        let end = format!("{}.:", trail::control(trail::split(ledger).0));
+        let later = Query::Range { first: key(&first.successor), end: Some(key(&end)) };
+        let mut histories: BTreeMap<_, _> = (self.freeze_histories(later).await?.into_iter())
+            .map(|(name, changes)| (name.to_string(), changes))
+            .collect();
+        let next =
+            |Rotation { successor, .. }: &Rotation| Rotation::among(successor, histories.remove(successor)?);
+        Ok(std::iter::successors(Some(first), next).collect())
     }
 
     async fn is_proven_rotated(&self, name: &LedgerName, terms: Terms) -> Result<bool, Error> {

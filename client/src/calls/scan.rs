@@ -23,6 +23,9 @@ use crate::routing::Answered;
 use crate::session::Session;
 use crate::values::{Entry, KeyState};
 
+/// The most keys in a page, or in one read of several keys.
+pub(super) const MAX_PAGE: u32 = 1_000;
+
 /// A list of keys with their values. Made by [`Ledger::scan`].
 ///
 /// Read it page by page with [`Scan::next_page`], as a stream, or all at once. All pages show the ledger as of the same
@@ -97,6 +100,21 @@ impl Scan {
     pub const fn with_absent(mut self) -> Self {
         self.with_absent = true;
         self
+    }
+
+    /// Whether the last page has been read.
+    #[must_use]
+    pub const fn is_done(&self) -> bool {
+        self.is_done
+    }
+
+    /// A new scan of other keys with the same settings. After a verified page, it shows the ledger as of the same log index, so
+    /// the parts of a large range can be read concurrently.
+    pub fn with_query(&self, query: Query) -> Self {
+        let at = self.position.as_ref().and_then(ScanPosition::at).or(self.options.at);
+        let Self { direction, limit, keys_only, with_absent, .. } = *self;
+        let options = ReadOptions { at, ..self.options };
+        Self { direction, limit, keys_only, with_absent, ..self.ledger.scan(query, options) }
     }
 
     /// Reads the next page. Returns `None` after the last one.

@@ -18,7 +18,7 @@ pub(super) struct Trails {
     /// The erasures within those copies, by the ledger that they concern.
     by_ledger: BTreeMap<String, Vec<TrailErasure>>,
     /// The log index in `_system` at which each of those ledgers was rotated.
-    rotations: BTreeMap<LedgerName, LogIndex>,
+    rotations: BTreeMap<String, LogIndex>,
 }
 
 impl Trails {
@@ -53,12 +53,14 @@ impl Trails {
         system: TreeSize,
     ) -> Result<&[TrailErasure], Error> {
         let Some(erasures) = self.by_ledger.get(ledger.as_str()) else { return Ok(&[]) };
-        if !self.rotations.contains_key(ledger)
-            && let Some(rotation) = Box::pin(client.rotation_of(ledger.as_str())).await?
-        {
-            self.rotations.insert(ledger.clone(), rotation.index);
+        if !self.rotations.contains_key(ledger.as_str()) {
+            // Its successors are copied next, and probably have erasures too.
+            let mut rotated = ledger.to_string();
+            for rotation in Box::pin(client.rotations_from(ledger.as_str())).await? {
+                self.rotations.insert(std::mem::replace(&mut rotated, rotation.successor), rotation.index);
+            }
         }
-        let is_rotated = self.rotations.get(ledger).is_some_and(|index| system.contains(*index));
+        let is_rotated = self.rotations.get(ledger.as_str()).is_some_and(|index| system.contains(*index));
         Ok(if is_rotated { erasures } else { &[] })
     }
 }

@@ -1,8 +1,8 @@
 //! Which ledgers belong to a trail.
 
-use quorate_client::Transaction;
+use quorate_client::{EventStream, Transaction};
 use quorate_memory::MemoryCluster;
-use quorate_trail::{Route, Trail, names};
+use quorate_trail::{AppendOptions, Route, Trail, names};
 
 async fn ledgers_of(cluster: &MemoryCluster, name: &str) -> Vec<String> {
     let trail = Trail::open(&cluster.client().ledger(name)).await.unwrap();
@@ -46,6 +46,49 @@ async fn only_a_freeze_extends_a_trail_and_nothing_shortens_it() {
     cluster.thaw("default", "");
     cluster.freeze("default", &names::rotation_reason("default.trail.000002"));
     assert_eq!(ledgers_of(&cluster, "default").await, ["default", "default.trail.000003"]);
+}
+
+#[tokio::test]
+async fn later_rotations_agree_with_their_histories_whatever_else_was_frozen() {
+    let cluster = MemoryCluster::new();
+    let second = cluster.cut_over("default");
+    cluster.freeze(&second, "the disks are full");
+    cluster.thaw(&second, "");
+    let third = cluster.cut_over(&second);
+    let fourth = cluster.cut_over(&third);
+    let fifth = cluster.cut_over(&fourth);
+    cluster.thaw(&fourth, "");
+    cluster.freeze(&fifth, "rotated to other.trail.000006");
+    for stranger in ["default.trail.000003x", "default.trail.000009"] {
+        cluster.create_ledger(stranger);
+        cluster.freeze(stranger, &names::rotation_reason("default.trail.000010"));
+    }
+    assert_eq!(ledgers_of(&cluster, "default").await, ["default", &second, &third, &fourth, &fifth]);
+    let trail = Trail::open(&cluster.ledger().await).await.unwrap();
+    for member in trail.members() {
+        let alone = trail.client().rotation_of(member.ledger.name()).await.unwrap();
+        assert_eq!(
+            member.rotation.as_ref().map(|it| (it.index, it.time)),
+            alone.map(|it| (it.index, it.time))
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_calls_of_an_append_do_not_grow_with_the_rotations() {
+    let (cluster, stream) = (MemoryCluster::new(), EventStream::new("app").unwrap());
+    let (mut current, mut calls) = ("default".to_owned(), Vec::new());
+    for rotations in [2, 38] {
+        (0..rotations).for_each(|_| current = cluster.cut_over(&current));
+        for idempotency_key in [None, Some(b"new".to_vec())] {
+            let options = AppendOptions { idempotency_key, is_key_new: true, ..AppendOptions::default() };
+            let (route, before) = (Route::new(&cluster.ledger().await), cluster.calls());
+            let appended = route.append(&stream, &["event".into()], &options).await.unwrap();
+            assert_eq!(appended.ledger.name(), current);
+            calls.push(cluster.calls() - before);
+        }
+    }
+    assert_eq!(calls, [8; 4]);
 }
 
 #[tokio::test]
