@@ -44,7 +44,7 @@ pub async fn create(
         writer.keep_epochs(proofs);
     }
     let mut rounds = Rounds::new(client);
-    let targets = rounds.targets().await?;
+    let targets = rounds.targets(writer.before()).await?;
     let Copied { ledgers, policy } = Box::pin(rounds.copy(&mut writer, targets, 0, &mut progress)).await?;
     let published = writer.publish(&policy)?;
     rounds.check_complete()?;

@@ -71,7 +71,8 @@ impl Follower {
     /// Runs one round, and returns what it changed. It may be called again after an error that [is transient](is_transient).
     pub async fn update(&mut self) -> Result<Option<Published>, BackupError> {
         self.compare_nodes().await?;
-        let targets = self.rounds.targets().await?;
+        let before = self.open.as_ref().and_then(|open| open.writer.before());
+        let targets = self.rounds.targets(before).await?;
         let sizes = targets.iter().map(|target| target.certified.checkpoint().size).collect();
         let epochs = epoch_proofs(&self.client, self.trust.as_ref()).await?;
         let contents = Contents { sizes, epochs };

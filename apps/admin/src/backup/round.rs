@@ -9,7 +9,7 @@ use std::io;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use prost::Message as _;
-use quorate_archive::{ArchiveError, TrailErasure, Writer};
+use quorate_archive::{ArchiveError, Manifest, TrailErasure, Writer};
 use quorate_client::{
     CertifiedCheckpoint, CheckpointOptions, Client, DroppedLedger, Error, Ledger, Policy, Query, ReadOptions,
     TreeSize,
@@ -73,15 +73,27 @@ impl Rounds {
         names.filter(|name| self.unreached.iter().all(|it| it.ledger != **name))
     }
 
-    /// The current checkpoint of every ledger that the nodes hold, with `_system` first.
-    pub(super) async fn targets(&mut self) -> Result<Vec<Target>, BackupError> {
+    /// The current checkpoint of every ledger that the nodes hold, with `_system` first. A ledger that has not changed since the
+    /// backup `before` usually keeps the cosignatures that it has there, and needs no call of its own.
+    pub(super) async fn targets(&mut self, before: Option<&Manifest>) -> Result<Vec<Target>, BackupError> {
         let system = current(LedgerName::system(), self.client.ledger(LedgerName::SYSTEM)).await?;
         if self.registry.size != system.certified.checkpoint().size {
             self.registry = Registry::read(&self.client, &system.certified).await?;
         }
-        let requests =
-            stream::iter(self.registry.ledgers.clone()).map(|(name, ledger)| current(name, ledger));
-        let mut targets: Vec<Target> = requests.buffered(CONCURRENT_REQUESTS).try_collect().await?;
+        let live = || self.registry.ledgers.iter().map(|(name, _)| name);
+        let dropped = self.registry.dropped.iter().map(|(dropped, _)| dropped.name());
+        let names = live().chain(dropped).cloned().collect();
+        let archived =
+            live().filter_map(|name| Some((name.clone(), before?.ledger(name)?.note.clone()))).collect();
+        Box::pin(self.client.prepare_ledgers(names)).await?;
+        let unchanged = Box::pin(self.client.confirm_checkpoints(archived)).await?;
+        let target = async |(name, ledger): (LedgerName, Ledger)| match unchanged.get(&name).cloned() {
+            Some(certified) => Ok(Target { name, ledger, certified, kind: Kind::Growing }),
+            None => current(name, ledger).await,
+        };
+        let requests = stream::iter(self.registry.ledgers.clone()).map(target);
+        let mut targets: Vec<Target> = requests.buffer_unordered(CONCURRENT_REQUESTS).try_collect().await?;
+        targets.sort_by(|one, other| one.name.cmp(&other.name));
         targets.insert(0, system);
         Ok(targets)
     }

@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "the helpers of tests")]
 #![expect(clippy::disallowed_methods, reason = "tests write keys as other clients would")]
 
+mod backup;
 mod builders;
 mod retention;
 mod trail;
