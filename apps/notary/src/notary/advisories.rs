@@ -9,7 +9,6 @@ use quorate_verdict::rule::{AdvisoryRange, Decision, Lifts, Names, SelectionChan
 use quorate_verdict::{Artifact, Identity, Kind, Package, PackageRange, Record, Status};
 
 use super::handle::{BATCH, Notary};
-use super::histories::PAGE;
 use super::lookup::Lookup;
 use super::names::put_selection;
 use super::replay::transaction_key;
@@ -144,18 +143,9 @@ impl Notary {
     async fn scan_ranges(
         &self,
         is_wanted: impl Fn(&str) -> bool,
-        mut each: impl FnMut(Vec<StatedRange>),
+        each: impl FnMut(Vec<StatedRange>),
     ) -> Result<u64, Error> {
-        let query = Query::Prefix(RANGE.prefix().into());
-        let mut scan = self.ledger.scan(query, self.read_options).with_absent().page_size(PAGE);
-        let mut read = None;
-        while let Some(page) = scan.next_page().await? {
-            read.get_or_insert(page.checkpoint.as_ref().map_or(0, |it| it.checkpoint().size.get()));
-            let mut lookup = Lookup::new(self).quiet();
-            let keys = lookup.add_scanned(page).await?;
-            each(lookup.complete(|facts| facts.ranges_of(&keys, &is_wanted)).await?);
-        }
-        Ok(read.unwrap_or(0))
+        self.survey(RANGE.prefix(), |facts, keys| facts.ranges_of(keys, &is_wanted), each).await
     }
 
     /// Writes ranges that were typed by hand. They are written even if they are in force, so that they depend on no other

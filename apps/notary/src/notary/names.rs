@@ -1,12 +1,11 @@
 //! Finds advisories by any of their names, and remembers the vulnerabilities that imports follow.
 
-use quorate_client::{PutOptions, Query, Transaction};
+use quorate_client::{PutOptions, Transaction};
 use quorate_keys::registry::{ADVISORY, SELECTION};
 use quorate_verdict::Record;
 use quorate_verdict::rule::{Facts, Names, Selected, SelectionChange};
 
 use super::handle::Notary;
-use super::histories::PAGE;
 use super::lookup::Lookup;
 use crate::error::Error;
 
@@ -27,15 +26,9 @@ impl Notary {
 
     /// The advisories that have `name` as their id or as an alias. This reads the decisions of all advisories.
     pub(super) async fn advisories_called(&self, name: &str) -> Result<Vec<Names>, Error> {
-        let query = Query::Prefix(ADVISORY.prefix().into());
-        let mut scan = self.ledger.scan(query, self.read_options).with_absent().page_size(PAGE);
         let mut found = Vec::new();
-        while let Some(page) = scan.next_page().await? {
-            let mut lookup = Lookup::new(self).quiet();
-            let keys = lookup.add_scanned(page).await?;
-            let names = lookup.complete(|facts| facts.names(&keys)).await?;
-            found.extend(names.into_iter().filter(|it| it.is_called(name)));
-        }
+        let keep = |names: Vec<Names>| found.extend(names.into_iter().filter(|it| it.is_called(name)));
+        self.survey(ADVISORY.prefix(), Facts::names, keep).await?;
         Ok(found)
     }
 }

@@ -1,8 +1,13 @@
 //! Version ranges, their lifts and exceptions. The gate's model test covers their sequences.
 
+use std::time::Duration;
+
 use quorate_client::{Micros, Transaction};
-use quorate_notary::rule::AdvisoryRange;
-use quorate_notary::{AdvisoryError, Error, NotarizeOptions, Notice, Package, Retractable, Verdict};
+use quorate_notary::rule::{AdvisoryRange, StatedRange};
+use quorate_notary::{
+    Advisory, AdvisoryError, Error, ImportOptions, NotarizeOptions, Notary, Notice, Package, PackageRange,
+    Retractable, Verdict,
+};
 
 use crate::support::Fixture;
 
@@ -60,6 +65,40 @@ async fn an_advisory_includes_the_ranges_that_its_index_does_not_name() {
     assert_eq!(fixture.notary.advisory(id).await.unwrap().len(), 2);
     assert_eq!(fixture.notary.withdraw_advisory(id, "wrong").await.unwrap().unwrap().len(), 2);
     assert_eq!(fixture.verdicts("pkg:npm/x@1.0.0 pkg:npm/y@1.0.0").await, [Verdict::Unknown; 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_advisory_is_found_with_one_call_for_each_page_of_the_ledger() {
+    let cluster = Fixture::new().await.cluster;
+    let client = cluster.builder().timeout(Duration::from_secs(60)).build().unwrap();
+    let notary = Notary::new(client.ledger("default").single_ledger());
+    let advisory = |number: usize| Advisory {
+        id: format!("MAL-{number}"),
+        aliases: vec![format!("CVE-{}", number % 10)],
+        modified: Micros::new(1),
+        summary: String::new(),
+        ranges: PackageRange::parse(&format!("pkg:npm/p{number}@*")).unwrap().into_iter().collect(),
+        is_withdrawn: false,
+        is_complete: true,
+        is_named: false,
+        ecosystems: Vec::new(),
+    };
+    let mut calls = Vec::new();
+    for numbers in [0..10, 10..2_100] {
+        let feed: Vec<_> = numbers.clone().map(advisory).collect();
+        notary.import(&feed, ImportOptions::default()).await.unwrap();
+        client.flush().await.unwrap();
+        let before = cluster.calls();
+        assert_eq!(notary.advisory("cve-3").await.unwrap().len(), numbers.end / 10);
+        calls.push(cluster.calls() - before);
+    }
+    // Three pages of names and of ranges, the retractions for each, and the decisions of the advisories in each page of ranges.
+    assert!(calls[0] <= 5 && calls[1] <= 11, "{calls:?}");
+
+    let mut keys = Vec::new();
+    let key = |it: &StatedRange| AdvisoryRange::key(it.stated.range.package()).to_string();
+    notary.ranges(|page| keys.extend(page.iter().map(key))).await.unwrap();
+    assert!(keys.len() == 2_100 && keys.is_sorted_by(|one, next| one < next));
 }
 
 #[tokio::test]
