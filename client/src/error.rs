@@ -361,6 +361,12 @@ impl Error {
         Self::rejected(ROTATED, "ledger", message)
     }
 
+    /// Whether the response would have been too large. A smaller part of the request may succeed.
+    #[must_use]
+    pub fn is_too_large(&self) -> bool {
+        self.is_rejection("answer_too_large")
+    }
+
     /// Whether the cluster rejected the call for this reason.
     pub(crate) fn is_rejection(&self, reason: &str) -> bool {
         matches!(self, Self::Rejected(rejection) if rejection.reason == reason)

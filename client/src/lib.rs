@@ -147,8 +147,9 @@ pub use options::{Agreement, CheckpointOptions, Consistency, ReadOptions};
 pub use quorate_core::precondition::Precondition;
 pub use quorate_time::expiry::CredentialKind;
 pub use quorate_time::{to_micros, to_system_time};
+pub use quorate_verifier::author_from_meta;
 pub use quorate_verifier::{
-    Anchor, MembershipFile, MembershipFileError, ReceiptRefusal, Signers, UnknownSigners,
+    Anchor, Attribution, MembershipFile, MembershipFileError, ReceiptRefusal, Signers, UnknownSigners,
 };
 pub use read_set::ReadSet;
 pub use transaction::{PutOptions, Transaction, Wait};

@@ -29,12 +29,20 @@ pub struct ReadOptions {
     pub(crate) unverified: bool,
     pub(crate) timeout: Option<Duration>,
     pub(crate) min_cosigners: Option<u32>,
+    pub(crate) max_bytes: u32,
 }
 
 impl ReadOptions {
     /// The defaults: a verified read of the present, with the client's own consistency and timeout.
     pub const fn new() -> Self {
-        Self { consistency: None, at: None, unverified: false, timeout: None, min_cosigners: None }
+        Self {
+            consistency: None,
+            at: None,
+            unverified: false,
+            timeout: None,
+            min_cosigners: None,
+            max_bytes: 0,
+        }
     }
 
     /// Reads with [`Consistency::Linearizable`].
@@ -73,6 +81,13 @@ impl ReadOptions {
         self
     }
 
+    /// Asks the replica to fail with an error that [is too large](crate::Error::is_too_large) instead of sending a longer response.
+    /// It does not apply to a read of one key, and replicas of release 0.3.0 ignore it.
+    pub const fn max_bytes(mut self, bytes: u32) -> Self {
+        self.max_bytes = bytes;
+        self
+    }
+
     pub(crate) fn to_wire(
         self,
         consistency: Consistency,
@@ -95,6 +110,7 @@ impl ReadOptions {
             min_cosigners,
             witnesses,
             min_witnesses,
+            max_bytes: self.max_bytes,
             ..v1::ReadOptions::default()
         }
     }

@@ -15,7 +15,7 @@ use crate::session::{Accepted, Session};
 use crate::shared_gets::Group;
 use crate::transaction::check_key;
 use crate::transport::Replica;
-use crate::values::{Read, Value};
+use crate::values::{Read, Value, Written};
 
 /// A verified read with everything that a receipt needs.
 pub(super) struct ProvenGet {
@@ -142,15 +142,7 @@ impl Ledger {
             return Ok(Vec::new());
         }
         let mut session = self.begin_read(options).await?;
-        for (index, key) in keys.iter().enumerate() {
-            check_key(|| format!("keys[{index}]"), key.as_ref())?;
-            self.record_read(|| Query::Key(key.as_ref().to_vec()));
-        }
-        let request = v1::GetManyRequest {
-            ledger: session.state.name(),
-            keys: keys.iter().map(|key| Bytes::copy_from_slice(key.as_ref())).collect(),
-            options: Some(session.read_options(options)),
-        };
+        let request = self.get_many_request(&session, keys, session.read_options(options))?;
         let answered = session.call(&request).await?;
         let (replica, response) = (answered.replica, answered.response);
         let missing = MissingValue::in_items(response.answers.iter().flat_map(|answer| &answer.item));
@@ -169,6 +161,49 @@ impl Ledger {
         session.finish(&accepted).await?;
         let certified = &accepted.checkpoint.certified;
         Ok(readings.into_iter().map(|reading| Read::proven(reading, certified)).collect())
+    }
+
+    /// Returns the newest write of each key that has a value, without transferring the values.
+    ///
+    /// The writes are proven. That a value has not been erased or has not expired is the replica's claim, as is the absence of one.
+    ///
+    /// # Errors
+    /// [`Error`].
+    pub async fn present_writes<K: AsRef<[u8]>>(
+        &self,
+        keys: &[K],
+        options: ReadOptions,
+    ) -> Result<Vec<Option<Written>>, Error> {
+        if keys.is_empty() || options.unverified || options.at.is_some() {
+            let reads = self.get_many(keys, options).await?.into_iter();
+            return Ok(reads.map(|read| read.value.and(read.written)).collect());
+        }
+        let mut session = self.begin_read(options).await?;
+        let without_values = v1::ReadOptions { omit_values: true, ..session.read_options(options) };
+        let answered = session.call(&self.get_many_request(&session, keys, without_values)?).await?;
+        let (replica, response) = (answered.replica, answered.response);
+        let (accepted, _) = self.accept_read(&mut session, &replica, response.checkpoint, options).await?;
+        let writes = verify::present_writes(&accepted.checkpoint, keys, &response.answers);
+        let writes = session.or_reject(&replica, writes)?;
+        session.finish(&accepted).await?;
+        Ok(writes)
+    }
+
+    fn get_many_request<K: AsRef<[u8]>>(
+        &self,
+        session: &Session,
+        keys: &[K],
+        options: v1::ReadOptions,
+    ) -> Result<v1::GetManyRequest, Error> {
+        for (index, key) in keys.iter().enumerate() {
+            check_key(|| format!("keys[{index}]"), key.as_ref())?;
+            self.record_read(|| Query::Key(key.as_ref().to_vec()));
+        }
+        Ok(v1::GetManyRequest {
+            ledger: session.state.name(),
+            keys: keys.iter().map(|key| Bytes::copy_from_slice(key.as_ref())).collect(),
+            options: Some(options),
+        })
     }
 }
 

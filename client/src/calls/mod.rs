@@ -26,6 +26,7 @@ mod log;
 mod login;
 mod members;
 mod membership_file;
+mod memos;
 mod newest;
 mod proofs;
 mod read_ahead;
@@ -40,6 +41,7 @@ mod signed_change;
 mod subscribe;
 mod system_records;
 mod trail_erasures;
+mod unchanged;
 
 pub use access::{
     Access, AccessChange, BackupReport, ClaimPattern, Credential, Grant, Issuer, LoginRule, Principal,

@@ -8,7 +8,7 @@ use quorate_core::mark::Authority;
 use quorate_core::position::LogIndex;
 use quorate_core::receipt::Receipt;
 use quorate_proto::v1;
-use quorate_verifier as verify;
+use quorate_verifier::{self as verify, Attribution};
 
 use crate::error::{Distrust, Error};
 use crate::ledger::Ledger;
@@ -43,6 +43,27 @@ impl Ledger {
         let record = verify::transaction_record(&proven, proof.index);
         let record = record.map_err(|error| Error::untrusted(&"the answer".into(), error))?;
         Ok((record, Receipt::of_transaction(accepted.checkpoint.certified.note().clone(), &proof)))
+    }
+
+    /// Reads a transaction, and what shows who wrote it. Of the options, only the timeout and the limit on bytes apply.
+    ///
+    /// # Errors
+    /// As [`Ledger::transaction`].
+    pub async fn attributed_transaction(
+        &self,
+        index: LogIndex,
+        with_values: bool,
+        ReadOptions { timeout, max_bytes, .. }: ReadOptions,
+    ) -> Result<(TransactionRecord, Attribution), Error> {
+        let options = ReadOptions { timeout, max_bytes, ..ReadOptions::new() };
+        let (_, proven, _) = self.proven_transaction_with(&index.into(), with_values, options).await?;
+        // Verification has found both the transaction and its metadata.
+        let read = || -> Result<_, Distrust> {
+            let attribution = Attribution::of(proven.transaction(index)?);
+            let missing = Distrust::Missing { part: "the metadata of the transaction" };
+            Ok((verify::transaction_record(&proven, index)?, attribution.ok_or(missing)?))
+        };
+        read().map_err(|error| Error::untrusted(&"the answer".into(), error))
     }
 
     /// Reads the author of the transaction at a log index, and the authority of its puts that have no [mark](quorate_core::mark).
@@ -119,8 +140,17 @@ impl Ledger {
         contents: bool,
         timeout: Option<Duration>,
     ) -> Result<(Accepted, Proven, TransactionProof), Error> {
+        self.proven_transaction_with(id, contents, ReadOptions { timeout, ..ReadOptions::new() }).await
+    }
+
+    async fn proven_transaction_with(
+        &self,
+        id: &TransactionId,
+        contents: bool,
+        options: ReadOptions,
+    ) -> Result<(Accepted, Proven, TransactionProof), Error> {
         use v1::get_transaction_request::Which;
-        let mut session = self.begin_read(ReadOptions { timeout, ..ReadOptions::new() }).await?;
+        let mut session = self.begin_read(options).await?;
         let which = match id {
             TransactionId::Index(index) => Which::Index(index.get()),
             TransactionId::Request { author, idempotency_key } => Which::Request(v1::RequestName {
@@ -131,7 +161,7 @@ impl Ledger {
         let request = v1::GetTransactionRequest {
             ledger: session.state.name(),
             which: Some(which),
-            options: Some(session.read_options(ReadOptions::new())),
+            options: Some(session.read_options(options)),
             contents,
         };
         let answered = session.call(&request).await?;

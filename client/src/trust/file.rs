@@ -19,7 +19,7 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use quorate_core::checkpoint::Checkpoint;
-use quorate_core::hash::sha256;
+use quorate_core::hash::{Hash, sha256};
 use quorate_core::note::SignedNote;
 use quorate_files::{Draft, Readers};
 
@@ -198,6 +198,16 @@ impl TrustStore for FileTrust {
         let file = with_checksum(CONVICTION_HEADER, evidence.as_bytes());
         self.with_lock(key_name, || self.replace(key_name, &self.path(key_name, "conviction"), &file))
             .map(drop)
+    }
+
+    fn load_memo(&self, name: &Hash) -> Option<Vec<u8>> {
+        std::fs::read(self.path(&name.to_string(), "memo")).ok()
+    }
+
+    fn store_memo(&self, name: &Hash, memo: &[u8]) {
+        let path = self.path(&name.to_string(), "memo");
+        let write = || Draft::new(&path, Readers::Owner)?.with(memo)?.replace_unsynced();
+        write().ok();
     }
 
     fn load_routes(&self, cluster: &str) -> Option<String> {

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use quorate_core::checkpoint::Checkpoint;
+use quorate_core::hash::Hash;
 use quorate_core::note::SignedNote;
 
 use super::file::FileTrust;
@@ -92,6 +93,14 @@ impl TrustStore for ReadOnlyTrust {
 
     fn load_conviction(&self, key_name: &str) -> Result<Option<String>, TrustError> {
         self.files.as_ref().map_or(Ok(None), |files| files.load_conviction(key_name))
+    }
+
+    fn load_memo(&self, name: &Hash) -> Option<Vec<u8>> {
+        self.memory.load_memo(name).or_else(|| self.files.as_ref()?.load_memo(name))
+    }
+
+    fn store_memo(&self, name: &Hash, memo: &[u8]) {
+        self.memory.store_memo(name, memo);
     }
 
     fn load_routes(&self, cluster: &str) -> Option<String> {

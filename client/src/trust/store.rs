@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 
 use quorate_core::checkpoint::Checkpoint;
+use quorate_core::hash::Hash;
 use quorate_core::note::SignedNote;
 
 use crate::error::TrustError;
@@ -118,6 +119,15 @@ pub trait TrustStore: std::fmt::Debug + Send + Sync {
     /// trusted because of it, so a store may lose it, and failures are not reported.
     fn store_routes(&self, _cluster: &str, _routes: &str) {}
 
+    /// Returns what was last [stored](TrustStore::store_memo) under this name. `None` if there is nothing, or if it cannot be read.
+    fn load_memo(&self, _name: &Hash) -> Option<Vec<u8>> {
+        None
+    }
+
+    /// Stores a result that an application has computed from verified data, so that it need not read that data again. The result
+    /// is trusted as checkpoints are. A store may lose it, and failures are not reported.
+    fn store_memo(&self, _name: &Hash, _memo: &[u8]) {}
+
     /// Whether calls return at once, without using a disk or a network.
     fn is_instant(&self) -> bool {
         false
@@ -168,6 +178,9 @@ pub(super) fn is_of_ledger(note: &SignedNote, ledger: &str) -> bool {
     note.checkpoint().origin.rsplit_once('/').is_some_and(|(_, name)| name == ledger)
 }
 
+/// A store in memory forgets memos beyond this total length.
+const MEMO_BYTES: usize = 16 << 20;
+
 /// Keeps trusted checkpoints in memory, for tests and short-lived tools.
 ///
 /// They are lost when the process ends, so the next process trusts the first answer if it satisfies the policy. Clients
@@ -176,6 +189,7 @@ pub(super) fn is_of_ledger(note: &SignedNote, ledger: &str) -> bool {
 pub struct MemoryTrust {
     checkpoints: Mutex<BTreeMap<String, SignedNote>>,
     epochs: Mutex<BTreeMap<String, Vec<u8>>>,
+    memos: Mutex<BTreeMap<Hash, Vec<u8>>>,
 }
 
 impl MemoryTrust {
@@ -187,6 +201,18 @@ impl MemoryTrust {
 }
 
 impl TrustStore for MemoryTrust {
+    fn load_memo(&self, name: &Hash) -> Option<Vec<u8>> {
+        self.memos.lock().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
+    }
+
+    fn store_memo(&self, name: &Hash, memo: &[u8]) {
+        let mut memos = self.memos.lock().unwrap_or_else(PoisonError::into_inner);
+        while memos.values().map(Vec::len).sum::<usize>() > MEMO_BYTES {
+            memos.pop_first();
+        }
+        memos.insert(*name, memo.to_vec());
+    }
+
     fn load(&self, origin: &str) -> Result<Option<SignedNote>, TrustError> {
         Ok(self.checkpoints.lock().unwrap_or_else(PoisonError::into_inner).get(origin).cloned())
     }

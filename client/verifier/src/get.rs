@@ -1,12 +1,16 @@
 //! Verifies what keys hold, and single transactions.
 
-use quorate_core::answer::{AnswerError, Proven, Reading, TransactionProof};
-use quorate_core::entry::request_id;
+use std::collections::BTreeMap;
+
+use quorate_core::answer::{AnswerError, CertifiedState, Proven, Reading, TransactionProof};
+use quorate_core::entry::{OpKind, request_id};
+use quorate_core::position::{LogIndex, Micros};
+use quorate_core::state_tree::{self, Query};
 use quorate_proto::v1;
 
 use crate::answer::{AnswerCheckpoint, AnswerParts, AsOfIndex};
 use crate::error::Distrust;
-use crate::values::{TransactionId, author_of};
+use crate::values::{TransactionId, Written, author_of};
 
 /// Verifies what one key holds.
 pub fn get(
@@ -55,6 +59,28 @@ pub fn get_many<K: AsRef<[u8]>>(
     Ok(checkpoint.verify(parts, None)?.get_many(keys)?)
 }
 
+/// Verifies the newest write of several keys, in an answer without values. A key has none in the result if the replica does not say
+/// that its value is present. An erasure changes no proof, so only a value could contradict that claim.
+pub fn present_writes<K: AsRef<[u8]>>(
+    checkpoint: &AnswerCheckpoint,
+    keys: &[K],
+    answers: &[v1::KeyAnswer],
+) -> Result<Vec<Option<Written>>, Distrust> {
+    if answers.len() != keys.len() {
+        return Err(AnswerError::StateProofCount { wanted: keys.len(), got: answers.len() }.into());
+    }
+    let state = CertifiedState::verify((*checkpoint.certified).clone(), &checkpoint.commit)?;
+    let write = |(key, answer): (&K, &v1::KeyAnswer)| -> Result<_, AnswerError> {
+        let query = Query::Key(key.as_ref().to_vec());
+        let proven = state_tree::verify(&state.commit().state_root, &query, &answer.state_proof)?;
+        let is_present = answer.item.as_ref().is_some_and(|item| item.state() == v1::KeyState::Present);
+        let Some(leaf) = proven.leaves().first().filter(|_| is_present) else { return Ok(None) };
+        let operation = leaf.op();
+        Ok((operation.kind == OpKind::Put).then(|| Written::new(leaf.index(), operation)))
+    };
+    Ok(keys.iter().zip(answers).map(write).collect::<Result<_, _>>()?)
+}
+
 /// Verifies a transaction with all its operations and its metadata. Also returns the proof, which receipts are made of.
 pub fn get_transaction(
     checkpoint: &AnswerCheckpoint,
@@ -88,4 +114,14 @@ pub fn get_transaction(
         return Err(Distrust::Missing { part: "the metadata of the transaction" });
     }
     Ok((proven, proof))
+}
+
+/// Verifies that transactions are in the log, and returns their times by log index.
+pub fn transaction_times(
+    checkpoint: &AnswerCheckpoint,
+    transactions: impl IntoIterator<Item = v1::Transaction>,
+) -> Result<BTreeMap<LogIndex, Micros>, Distrust> {
+    let mut parts = AnswerParts::default();
+    parts.add_wire_transactions("written", transactions)?;
+    Ok(checkpoint.verify(parts, None)?.transactions().map(|it| (it.index(), it.leaf().time)).collect())
 }

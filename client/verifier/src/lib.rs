@@ -33,7 +33,7 @@ pub use commit::{RebuiltCommit, claims_no_author, prove_leaf, rebuild, same_requ
 pub use entries::{LeafCheck, ProvenLeaf, edge_before};
 pub use epoch::follow_epoch;
 pub use error::Distrust;
-pub use get::{get, get_many, get_transaction};
+pub use get::{get, get_many, get_transaction, present_writes, transaction_times};
 pub use history::{HistoryPosition, history};
 pub use membership_file::{Anchor, MembershipFile, MembershipFileError};
 pub use missing::MissingValue;
@@ -43,6 +43,6 @@ pub use restore::{restore, restore_request};
 pub use scan::{ScanPosition, scan};
 pub use signers::{ReceiptRefusal, Signers, UnknownSigners};
 pub use values::{
-    CommitRecord, Entry, HistoryEntry, KeyState, LogRecord, OperationRecord, TransactionId,
+    Attribution, CommitRecord, Entry, HistoryEntry, KeyState, LogRecord, OperationRecord, TransactionId,
     TransactionRecord, Value, Written, author_from_meta, author_of, transaction_record, unverified_entry,
 };

@@ -62,7 +62,7 @@ impl EarlyView {
 impl Api {
     /// Calls `respond` with the view for a read with these options, and again with the newest view while the result is
     /// [`Problem::Outdated`]. That needs no second barrier, because a later view includes the same position.
-    pub(super) async fn read<T, F: Future<Output = Result<T, Problem>>>(
+    pub(super) async fn read<T: prost::Message, F: Future<Output = Result<T, Problem>>>(
         &self,
         name: &LedgerName,
         options: &Options,
@@ -79,7 +79,7 @@ impl Api {
             }
             match respond(ledger).await {
                 Err(Problem::Outdated) => {}
-                result => return result,
+                result => return Ok(options.within_limit(result?)?),
             }
             tokio::time::sleep(READ_AGAIN_AFTER).await;
             ledger = find(&self.view(), name)?;

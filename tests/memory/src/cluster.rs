@@ -227,6 +227,17 @@ impl MemoryCluster {
         self.state().fails_after_next_commit = true;
     }
 
+    /// The number of calls that all nodes have received. A client repeats a slow read at another node, so pause the test's clock to get
+    /// exact counts.
+    pub fn calls(&self) -> usize {
+        self.state().calls
+    }
+
+    /// The total length of the responses to reads of keys, histories and single transactions.
+    pub fn bytes_read(&self) -> usize {
+        self.state().bytes_read
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap()
     }

@@ -18,6 +18,10 @@ use crate::ledger::Ledger;
 const DEFAULT_PAGE: u32 = 100;
 /// The most keys or writes in one response.
 const MAX_PAGE: u32 = 1_000;
+/// A page of a history ends after this many bytes.
+const PAGE_BYTES: usize = 2 << 20;
+/// The default limit of a node.
+const MESSAGE_BYTES: usize = 40 << 20;
 
 /// Where the next page of a scan or a history begins.
 #[derive(Message)]
@@ -138,7 +142,9 @@ pub(crate) fn get_many(
     let reader = Reader::new(ledger, clock, &options)?;
     let answers = request.keys.iter().map(|key| v1::KeyAnswer {
         state_proof: reader.state_proof(&Query::Key(key.to_vec())),
-        item: reader.item(key, options.at.is_some()),
+        item: reader
+            .item(key, options.at.is_some())
+            .map(|item| if options.omit_values { v1::Item { content: None, ..item } } else { item }),
     });
     Ok(v1::GetManyResponse {
         checkpoint: ledger.checkpoint_for(&options, clock)?,
@@ -226,10 +232,16 @@ pub(crate) fn history(
         size: ledger.size(),
         ..v1::HistoryResponse::default()
     };
-    for record in rest.by_ref().take(page_size(request.limit)?) {
+    let (limit, mut bytes) = (page_size(request.limit)?, 0);
+    let page_bytes = PAGE_BYTES.min(max_bytes(Some(&options)).div_ceil(2));
+    while response.writes.len() < limit
+        && bytes < page_bytes
+        && let Some(record) = rest.next()
+    {
         let mut write = ledger.model.transaction_proof(record.index, Shown::Key(key));
         write.meta = Some(ledger.model.transactions[&record.index].meta.clone());
         response.writes.push(write.into());
+        bytes += response.writes.last().map_or(0, Message::encoded_len);
         response
             .erasures
             .extend(record.erased_at.map(|index| v1::Transaction::from(reader.show(index, key))));
@@ -246,4 +258,9 @@ fn page_size(limit: u32) -> Result<usize, Status> {
         1..=MAX_PAGE => Ok(limit as usize),
         _ => Err(refusal(Code::InvalidArgument, "limit_too_large", "limit", format!("at most {MAX_PAGE}"))),
     }
+}
+
+/// The length of the longest response to a read with these options.
+pub(crate) fn max_bytes(options: Option<&v1::ReadOptions>) -> usize {
+    options.map(|options| options.max_bytes as usize).filter(|bytes| *bytes > 0).unwrap_or(MESSAGE_BYTES)
 }

@@ -43,5 +43,6 @@ async fn route(
     if path.split('/').nth(1) != Some(SERVICE_NAME) {
         return Ok(unimplemented(path).into_http());
     }
+    connection.state.lock().unwrap().calls += 1;
     LedgerServer::new(connection).max_decoding_message_size(usize::MAX).oneshot(request).await
 }

@@ -7,9 +7,9 @@ use futures::stream::{self, BoxStream, StreamExt as _};
 use quorate_core::name::LedgerName;
 use quorate_core::restore::RESTORE_KEY;
 use quorate_proto::v1::{self, ledger_server};
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Code, Request, Response, Status, Streaming};
 
-use crate::errors::{unavailable, unimplemented};
+use crate::errors::{refusal, unavailable, unimplemented};
 use crate::ledger::Ledger;
 use crate::log::{self, Subscriber};
 use crate::state::State;
@@ -62,6 +62,16 @@ impl Connection {
     }
 }
 
+/// Counts the bytes of a response to a read, or refuses it if it is longer than `limit`.
+fn send<T: prost::Message>(state: &mut State, response: T, limit: usize) -> Reply<T> {
+    let bytes = response.encoded_len();
+    if bytes > limit {
+        return Err(refusal(Code::ResourceExhausted, "answer_too_large", "options.max_bytes", "too large"));
+    }
+    state.bytes_read += bytes;
+    Ok(Response::new(response))
+}
+
 #[tonic::async_trait]
 impl ledger_server::Ledger for Connection {
     type CommitStreamStream = Messages<v1::CommitStreamResponse>;
@@ -80,39 +90,48 @@ impl ledger_server::Ledger for Connection {
     }
 
     async fn get(&self, request: Request<v1::GetRequest>) -> Reply<v1::GetResponse> {
-        let state = self.state()?;
+        let mut state = self.state()?;
         let ledger = state.ledger(&request.get_ref().ledger)?;
-        keys::get(ledger, &state.clock, request.into_inner()).map(Response::new)
+        let response = keys::get(ledger, &state.clock, request.into_inner())?;
+        send(&mut state, response, usize::MAX)
     }
 
     async fn get_many(&self, request: Request<v1::GetManyRequest>) -> Reply<v1::GetManyResponse> {
-        let state = self.state()?;
+        let mut state = self.state()?;
         let ledger = state.ledger(&request.get_ref().ledger)?;
         let asks_for_restore = request.get_ref().ledger == LedgerName::SYSTEM
             && request.get_ref().keys.iter().any(|key| key == RESTORE_KEY);
         let ledger = state.pending_restore.as_ref().filter(|_| asks_for_restore).unwrap_or(ledger);
-        keys::get_many(ledger, &state.clock, request.into_inner()).map(Response::new)
+        let limit = keys::max_bytes(request.get_ref().options.as_ref());
+        let response = keys::get_many(ledger, &state.clock, request.into_inner())?;
+        send(&mut state, response, limit)
     }
 
     async fn scan(&self, request: Request<v1::ScanRequest>) -> Reply<v1::ScanResponse> {
-        let state = self.state()?;
+        let mut state = self.state()?;
         let ledger = state.ledger(&request.get_ref().ledger)?;
-        keys::scan(ledger, &state.clock, request.into_inner()).map(Response::new)
+        let limit = keys::max_bytes(request.get_ref().options.as_ref());
+        let response = keys::scan(ledger, &state.clock, request.into_inner())?;
+        send(&mut state, response, limit)
     }
 
     async fn history(&self, request: Request<v1::HistoryRequest>) -> Reply<v1::HistoryResponse> {
-        let state = self.state()?;
+        let mut state = self.state()?;
         let ledger = state.ledger(&request.get_ref().ledger)?;
-        keys::history(ledger, &state.clock, request.into_inner()).map(Response::new)
+        let limit = keys::max_bytes(request.get_ref().options.as_ref());
+        let response = keys::history(ledger, &state.clock, request.into_inner())?;
+        send(&mut state, response, limit)
     }
 
     async fn get_transaction(
         &self,
         request: Request<v1::GetTransactionRequest>,
     ) -> Reply<v1::GetTransactionResponse> {
-        let state = self.state()?;
+        let mut state = self.state()?;
         let ledger = state.ledger(&request.get_ref().ledger)?;
-        log::transaction(ledger, &state.clock, &self.principal, request.into_inner()).map(Response::new)
+        let limit = keys::max_bytes(request.get_ref().options.as_ref());
+        let response = log::transaction(ledger, &state.clock, &self.principal, request.into_inner())?;
+        send(&mut state, response, limit)
     }
 
     async fn list_transactions(

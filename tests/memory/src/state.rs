@@ -39,6 +39,8 @@ pub(crate) struct State {
     /// The proof of the only cosigner set.
     pub(crate) first_epoch: v1::EpochProof,
     pub(crate) is_available: bool,
+    pub(crate) calls: usize,
+    pub(crate) bytes_read: usize,
     pub(crate) loses_next_response: bool,
     pub(crate) fails_after_next_commit: bool,
     /// Whether transactions are neither checked for marks nor stamped.
@@ -60,6 +62,8 @@ impl State {
             ledgers: BTreeMap::new(),
             first_epoch: v1::EpochProof::default(),
             is_available: true,
+            calls: 0,
+            bytes_read: 0,
             loses_next_response: false,
             fails_after_next_commit: false,
             is_before_upgrade: false,

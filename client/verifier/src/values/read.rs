@@ -10,6 +10,7 @@ use quorate_core::position::{LogIndex, Micros, Revision};
 use quorate_proto::convert::ItemParts;
 use quorate_proto::v1::{self, ValueAttributes};
 
+use super::attribution::Attribution;
 use crate::error::Distrust;
 
 /// A value, with the write that set it.
@@ -96,6 +97,8 @@ pub struct HistoryEntry {
     pub erased_in_trail: bool,
     /// When the value expires: from then on the key reads as absent.
     pub expires_at: Option<Micros>,
+    /// Who wrote it; `None` if the answer does not include that.
+    pub attribution: Option<Attribution>,
 }
 
 impl Value {
@@ -146,7 +149,7 @@ impl KeyState {
 }
 
 impl Written {
-    const fn new(index: LogIndex, operation: &Operation) -> Self {
+    pub(crate) const fn new(index: LogIndex, operation: &Operation) -> Self {
         Self {
             index,
             revision: operation.revision,
@@ -231,6 +234,7 @@ impl HistoryEntry {
             value,
             erased_at,
             erased_in_trail: matches!(entry.content(), Content::ErasedInTrail { .. }),
+            attribution: Attribution::of(entry.transaction()),
             expires_at: operation.expires_at,
         }
     }

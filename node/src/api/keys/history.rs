@@ -32,6 +32,8 @@ struct Asked {
     key: Vec<u8>,
     direction: Direction,
     limit: usize,
+    /// The page ends after this many bytes.
+    bytes: usize,
     at: Option<LogIndex>,
     /// The revision at which the page begins; `None` for the first page.
     start: Option<Revision>,
@@ -59,6 +61,8 @@ impl Api {
             key: request.key.to_vec(),
             direction: if request.oldest_first { Direction::Ascending } else { Direction::Descending },
             limit,
+            // The last write and the proofs exceed it.
+            bytes: PAGE_BYTES.min(options.max_bytes.div_ceil(2)),
             at: options.at,
             start: token.map(|token| token.next),
         };
@@ -120,7 +124,7 @@ fn fill(page: &mut Page, prover: &mut Prover, asked: &Asked, newest: Revision) -
     };
     let mut bytes = 0_usize;
     while let Some(revision) = next {
-        if page.writes.len() >= asked.limit || bytes >= PAGE_BYTES {
+        if page.writes.len() >= asked.limit || bytes >= asked.bytes {
             break;
         }
         let index = prover.ledger().revision_index(&asked.key, revision)?;

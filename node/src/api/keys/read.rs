@@ -84,10 +84,10 @@ impl Api {
         deadline: &Deadline,
         dated: &Deadline,
     ) -> Result<v1::GetManyResponse, Problem> {
-        let most = self.parts().node.limits.message_bytes;
+        let most = self.parts().node.limits.message_bytes.min(options.max_bytes);
         let reader = self.reader(&ledger, options)?;
-        let prove = options.prove;
-        let answers = blocking(move || answers(reader, keys, prove, most)).await?;
+        let asked = *options;
+        let answers = blocking(move || answers(reader, keys, &asked, most)).await?;
         let items = answers.iter().filter_map(|answer| answer.item.as_ref());
         self.prove_expiry(&ledger, options, items, dated).await?;
         Ok(v1::GetManyResponse {
@@ -183,13 +183,17 @@ fn newest_expiry<'a>(
 fn answers(
     mut reader: Reader,
     keys: Vec<Bytes>,
-    prove: bool,
+    &Options { prove, omit_values, .. }: &Options,
     most: usize,
 ) -> Result<Vec<v1::KeyAnswer>, Problem> {
     let mut bytes = 0_usize;
     let mut answers = Vec::with_capacity(keys.len());
     for key in keys {
-        let item = reader.read(&key)?.item.map(Into::into);
+        let mut item = reader.read(&key)?.item.map(v1::Item::from);
+        // Only the stored value shows whether it was erased, so it is read in any case.
+        if let Some(item) = item.as_mut().filter(|_| omit_values) {
+            item.content = None;
+        }
         let state_proof = if prove { reader.state_proof(&Query::Key(key.to_vec()))? } else { Vec::new() };
         let answer = v1::KeyAnswer { state_proof: state_proof.into(), item };
         bytes = bytes.saturating_add(answer.encoded_len());

@@ -136,3 +136,19 @@ async fn a_key_that_was_never_written_has_no_history() {
     let verified = proven.history(&HistoryCursor::new(b"key", Direction::Descending)).unwrap();
     assert!(verified.entries().is_empty() && verified.next().is_none());
 }
+
+#[tokio::test]
+async fn a_page_is_shortened_to_the_callers_limit_or_refused() {
+    let world = World::new().await;
+    for _ in 0..4 {
+        world.write(vec![put("key", &"x".repeat(10_000))]).await;
+    }
+    let within = |max_bytes| v1::HistoryRequest {
+        options: Some(v1::ReadOptions { max_bytes, ..proven(None).unwrap() }),
+        ..question(false, 0, None)
+    };
+    assert_eq!(ask(&world, &within(0)).await.writes.len(), 4);
+    assert_eq!(ask(&world, &within(30_000)).await.writes.len(), 2);
+    let refusal = world.api.history(tonic::Request::new(within(10_000))).await.unwrap_err();
+    assert_eq!(refusal.code(), tonic::Code::ResourceExhausted);
+}

@@ -156,3 +156,18 @@ async fn a_stated_staleness_needs_no_barrier_while_signatures_are_young() {
     world.pass(1);
     assert_eq!(ask(0).await, 1, "nothing was signed this very second: a barrier does it");
 }
+
+#[tokio::test]
+async fn keys_without_their_values_still_show_an_erasure() {
+    let world = World::new().await;
+    story(&world).await;
+    let request = v1::GetManyRequest {
+        ledger: "default".to_owned(),
+        keys: vec!["a".into(), "gone".into()],
+        options: Some(v1::ReadOptions { omit_values: true, ..proven(None).unwrap() }),
+    };
+    let answers = world.api.get_many(tonic::Request::new(request)).await.unwrap().into_inner().answers;
+    let items: Vec<_> =
+        answers.into_iter().filter_map(|it| it.item).map(|it| (it.state(), it.content)).collect();
+    assert_eq!(items, [(v1::KeyState::Present, None), (v1::KeyState::Erased, None)]);
+}

@@ -40,9 +40,21 @@ pub(crate) struct Options {
     pub(crate) trusted: TreeSize,
     /// Whose cosignatures the checkpoint must carry.
     pub(crate) need: Requirement,
+    /// The length of the longest response that the caller accepts.
+    pub(crate) max_bytes: usize,
+    pub(crate) omit_values: bool,
 }
 
 impl Options {
+    /// Refuses a response that is longer than the caller accepts.
+    pub(crate) fn within_limit<T: prost::Message>(&self, response: T) -> Result<T, Status> {
+        if self.max_bytes < usize::MAX && response.encoded_len() > self.max_bytes {
+            let problem = format_args!("the response is larger than {} bytes", self.max_bytes);
+            return Err(Reason::AnswerTooLarge.of("options.max_bytes", problem));
+        }
+        Ok(response)
+    }
+
     /// Checks the options of a request; without any, the defaults apply.
     pub(crate) fn new(options: Option<&v1::ReadOptions>) -> Result<Self, Status> {
         use v1::read_options::Consistency as Asked;
@@ -61,6 +73,8 @@ impl Options {
             at: options.at.map(LogIndex::new),
             prove: options.prove,
             trusted: TreeSize::new(options.trusted_size),
+            max_bytes: if options.max_bytes == 0 { usize::MAX } else { options.max_bytes as usize },
+            omit_values: options.omit_values,
             need: field::need(
                 (options.min_cosigners, &options.witnesses, options.min_witnesses),
                 "options.",
