@@ -68,6 +68,7 @@ help-all:
 	@echo '  make trail-rotations Rotate a trail 84 times while writers, the rotation and nodes are killed, then query, erase and export it'
 	@echo '  make follower-model  Test the file follower with 20,000 seeds, and compare the model with the real logrotate'
 	@echo '  make hostile         Send malicious input for ten minutes while a client writes (SECONDS_OF_INPUT=60 for less)'
+	@echo '  make hostile-builder Let a builder write values up to every limit, and check that gateways and refusals keep working'
 	@echo '  make drills          Rehearse every runbook fault and administrative task, and check what the nodes report'
 	@echo '  make lies            Inject each Byzantine fault in docs/trust.md, and print how it is detected'
 	@echo '  make conviction-bench Measure the time from evidence against a leader to the next certified write'
@@ -337,7 +338,7 @@ operator:
 
 # make test-long
 
-LONG_TESTS := doc lint-features release-test compat-long upgrade-test fuzz-short dist-test source-test deployment-test compose-test traces-test import kubernetes completeness life rotation hostile \
+LONG_TESTS := doc lint-features release-test compat-long upgrade-test fuzz-short dist-test source-test deployment-test compose-test traces-test import kubernetes completeness life rotation hostile hostile-builder \
 	gateway-long second-year trail-rotations follower-model network-matrix simulation jepsen
 .PHONY: test-long $(LONG_TESTS) fuzz planted-bugs planted-app-bugs lies conviction-bench drills admission-matrix
 KEYS ?= 1000000
@@ -441,6 +442,9 @@ life: build-examples
 
 rotation: build-examples
 	QUORATE_BIN=$(QUORATE) $(RELEASE)/examples/rotation --rotations $(ROTATIONS) --entries $(ENTRIES)
+
+hostile-builder: setup-tests build
+	QUORATE_NO_SKIP=1 QUORATE_SEEDS='1 2 3' tests/gateway/run $(QUORATE) test_hostile_builder.py
 
 hostile: build-examples
 	QUORATE_BIN=$(QUORATE) $(RELEASE)/examples/hostile --seconds $(SECONDS_OF_INPUT) --seed $(SEED)

@@ -115,6 +115,7 @@ def test_a_gate_decides_as_the_command_line_does_with_the_callers_rights(work, a
     assert (result["allowed"], [it["rule"] for it in row["refusals"]]) == (False, ["components", "approvals"])
     assert [row | {"reused": False}] == work.json("quorate authenticate app --gate gate.toml", 4)["artifacts"]
 
+    assert "at most 256" in api("POST", "gate", body | {"policy": "max_memory_mib = 257"}, 400)["detail"]
     body["policy"] = 'mode = "report"'
     assert Caller(work, api.gateway, "writer")("POST", "gate", body, 403)["reason"] == "not_permitted"
     assert api("POST", "gate", body, 401, {"Authorization": None})["reason"] == "unauthenticated"

@@ -2,18 +2,14 @@
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use quorate_client::Ledger;
-use quorate_notary::{Artifact, Lookup, Notary, Review};
-use quorate_sigstore::{Attestation, Attestations, SignerRegistry, Standing};
-use quorate_verdict::gate::{
-    Attested, Decision, GatePolicy, Signature, Signer, Support, adverse_facts, decide, needs_profile,
-};
+use quorate_notary::{Artifact, Error as NotaryError, Lookup, Notary, Parts, Review};
+use quorate_sigstore::{Attestations, SignerRegistry};
+use quorate_verdict::gate::{Decision, GatePolicy, Support, adverse_facts, decide, needs_profile};
 use quorate_verdict::rule::Profile;
-use quorate_verdict::{Kind, Predicate, is_of_type};
 
 use crate::error::Error;
+use crate::signed::Signed;
 
-/// The statement that `cosign sign` signs for an image. Other attestations describe an artifact without approving it.
-const COSIGN_SIGNATURE: &str = "https://sigstore.dev/cosign/sign/v1";
 const ARTIFACTS_IN_FLIGHT: usize = 32;
 
 pub(crate) struct Gathering<'a> {
@@ -23,10 +19,28 @@ pub(crate) struct Gathering<'a> {
     pub(crate) log: Option<&'a Ledger>,
 }
 
+/// What verifies attestations, and the signers of the log.
+type Verifiers = (Attestations, Option<SignerRegistry>);
+
 impl Gathering<'_> {
     /// Sets the decision of each artifact. A refusal is added as soon as it is proven, so that it survives a later error.
     pub(crate) async fn run(&self, artifacts: &[Artifact], decisions: &mut [Decision]) -> Result<(), Error> {
-        let mut lookup = Notary::new(self.ledger.clone()).lookup();
+        let mut parts = Parts::new(artifacts.len());
+        while let Some(part) = parts.next_part() {
+            match self.run_part(&artifacts[part.clone()], &mut decisions[part.clone()]).await {
+                Err(Error::Notary(NotaryError::TooLarge { .. })) if parts.split() => {}
+                Err(Error::Notary(error @ NotaryError::TooLarge { .. })) => {
+                    decisions[part].iter_mut().for_each(|decision| decision.refuse_as_too_large(&error));
+                }
+                result => result?,
+            }
+        }
+        Ok(())
+    }
+
+    async fn run_part(&self, artifacts: &[Artifact], decisions: &mut [Decision]) -> Result<(), Error> {
+        let notary = Notary::new(self.ledger.clone()).with_max_memory(self.policy.max_memory);
+        let mut lookup = notary.lookup(artifacts).for_policy(self.policy);
         let mut reviews = Vec::new();
         let mut pending = Vec::new();
         for (review, decision) in lookup.review(artifacts).await?.into_iter().zip(decisions) {
@@ -36,128 +50,67 @@ impl Gathering<'_> {
                 pending.push(decision);
             }
         }
-        let digests = if self.policy.needs_attestations() {
-            lookup.content_digests(&reviews).await?
-        } else {
-            Vec::new()
-        };
-        let (profiles, support) =
-            futures::join!(self.profiles(&mut lookup, &reviews), self.support(&reviews, &digests));
+        let (profiles, verifiers) =
+            futures::join!(self.profiles(&mut lookup, &reviews), self.verifiers(&reviews));
         let profiles = profiles?;
-        let support = async {
-            let mut support = support?;
-            Notary::new(self.ledger.clone()).add_sboms(self.policy, &profiles, &mut support).await?;
-            Ok(support)
-        };
-        let support: Result<_, Error> = support.await;
-        for (position, (review, decision)) in reviews.iter().zip(pending).enumerate() {
-            let profile = profiles.get(position);
-            match &support {
-                Ok(support) => {
-                    // The digest stays the one that was asked about, even if a commit has only a record of `immudb_wrapper`.
-                    let sha256 = decision.sha256;
-                    *decision = decide(self.policy, review, profile, &support[position]);
-                    decision.sha256 = sha256;
-                }
-                Err(_) => decision.refusals = adverse_facts(self.policy, review, profile),
-            }
+        for (position, (review, decision)) in reviews.iter().zip(&mut pending).enumerate() {
+            decision.refusals = adverse_facts(self.policy, review, profiles.get(position));
         }
-        support.map(drop)
+        let support = self.support(&mut lookup, &reviews, &profiles, verifiers?).await?;
+        for (position, (review, decision)) in reviews.iter().zip(pending).enumerate() {
+            // The digest stays the one that was asked about, even if a commit has only a record of `immudb_wrapper`.
+            let sha256 = decision.sha256;
+            *decision = decide(self.policy, review, profiles.get(position), &support[position]);
+            decision.sha256 = sha256;
+        }
+        Ok(())
     }
 
     async fn profiles(&self, lookup: &mut Lookup, reviews: &[Review]) -> Result<Vec<Profile>, Error> {
         // A reader that could not find all withdrawals learns that from the profile.
-        let is_needed = self.policy.needs_documents() || !lookup.is_indexed();
+        let is_needed =
+            self.policy.needs_documents() || self.policy.needs_attestations() || !lookup.is_indexed();
         Ok(if is_needed { lookup.examine(reviews).await? } else { Vec::new() })
     }
 
-    /// `digests` has those of each artifact if the policy needs attestations.
-    async fn support(&self, reviews: &[Review], digests: &[Vec<String>]) -> Result<Vec<Support>, Error> {
-        let notary = Notary::new(self.ledger.clone());
-        let mut recorded = vec![Support::default(); reviews.len()];
-        let writers = async { Ok(notary.add_writers(self.policy, reviews, &mut recorded).await?) };
-        let ((), signed) = futures::try_join!(writers, self.signed(reviews, digests))?;
-        Ok(recorded
-            .into_iter()
-            .zip(signed)
-            .map(|(Support { writers, .. }, signed)| Support { writers, ..signed })
-            .collect())
-    }
-
-    async fn signed(&self, reviews: &[Review], digests: &[Vec<String>]) -> Result<Vec<Support>, Error> {
-        if digests.is_empty() {
-            return Ok(vec![Support::default(); reviews.len()]);
+    /// Returns `None` if no signature or attestation is needed.
+    async fn verifiers(&self, reviews: &[Review]) -> Result<Option<Verifiers>, Error> {
+        if reviews.is_empty() || !self.policy.needs_attestations() {
+            return Ok(None);
         }
         let registry = match self.log {
             Some(ledger) => Some(SignerRegistry::open(ledger.clone()).await?),
             None => None,
         };
-        let store = Attestations::with_registry(self.ledger.clone(), registry.clone()).await?;
-        let registry = registry.as_ref().filter(|_| self.policy.needs_signatures());
-        let artifacts = reviews.iter().zip(digests);
-        let reads: Vec<_> = artifacts
-            .map(|(it, digests)| self.read_signed(&store, registry, &it.artifact, digests))
-            .collect();
-        futures::stream::iter(reads).buffered(ARTIFACTS_IN_FLIGHT).try_collect().await
+        Ok(Some((Attestations::with_registry(self.ledger.clone(), registry.clone()).await?, registry)))
     }
 
-    /// `approvers` is given if signatures can be approvals.
-    async fn read_signed(
+    async fn support(
         &self,
-        store: &Attestations,
-        approvers: Option<&SignerRegistry>,
-        artifact: &Artifact,
-        digests: &[String],
-    ) -> Result<Support, Error> {
-        let mut support = Support::default();
-        if artifact.kind == Kind::Component {
-            return Ok(support);
-        }
-        let mut add_signatures = |signers: &[quorate_sigstore::Signer], counts_from, covers_manifest| {
-            let signature = |by| Signature { signer: signer(by), counts_from, covers_manifest };
-            support.signatures.extend(signers.iter().map(signature));
+        lookup: &mut Lookup,
+        reviews: &[Review],
+        profiles: &[Profile],
+        verifiers: Option<Verifiers>,
+    ) -> Result<Vec<Support>, Error> {
+        let digests = if verifiers.is_some() { lookup.content_digests(reviews).await? } else { Vec::new() };
+        let (policy, lookup) = (self.policy, &*lookup);
+        let mut support = vec![Support::default(); reviews.len()];
+        let recorded = async {
+            lookup.add_writers(policy, reviews, &mut support).await?;
+            Ok(lookup.add_sboms(policy, profiles, &mut support).await?)
         };
-        // One that does not verify speaks for nothing. What it says against the artifact is in the profile.
-        let listed = store.list(digests).await?.into_iter();
-        let (indexes, verified): (Vec<_>, Vec<Attestation>) =
-            listed.filter_map(|it| Some((it.index, it.verified.ok()?))).unzip();
-        if let Some(log) = approvers.and_then(SignerRegistry::log) {
-            for logged in log.first_signatures(artifact).await? {
-                let covers_manifest =
-                    artifact.manifests.iter().any(|it| it.as_bytes() == logged.entry.digest());
-                add_signatures(&logged.signers, logged.time, covers_manifest);
-            }
-        }
-        for attestation in verified.iter().filter(|_| approvers.is_some()) {
-            let statement = attestation.document.statement();
-            if statement.predicate_type == COSIGN_SIGNATURE
-                && let Some((signers, counts_from)) = attestation.approval(&verified)
-            {
-                let covers_manifest =
-                    artifact.manifests.iter().any(|it| statement.subjects.contains(&it.to_string()));
-                add_signatures(&signers, counts_from, covers_manifest);
-            }
-        }
-        for (index, attestation) in indexes.into_iter().zip(&verified) {
-            let Some(predicate) = Predicate::of(attestation.document.bytes()) else { continue };
-            let rules = self.policy.attestations.iter();
-            let mut with_authors = rules.filter(|rule| rule.authors.is_some());
-            let author = match with_authors.any(|rule| is_of_type(&predicate.kind, &rule.predicate_type)) {
-                true => Notary::new(self.ledger.clone()).author(index).await?,
-                false => None,
-            };
-            let signers = attestation.signers.iter().map(signer).collect();
-            support.attestations.push(Attested { sha256: attestation.sha256, predicate, signers, author });
+        let signed = async {
+            let Some((store, registry)) = &verifiers else { return Ok::<Vec<_>, Error>(Vec::new()) };
+            let approvers = registry.as_ref().filter(|_| policy.needs_signatures());
+            let signed = Signed { policy, lookup, store, approvers };
+            let reads: Vec<_> =
+                profiles.iter().zip(&digests).map(|(it, digests)| signed.read(it, digests)).collect();
+            futures::stream::iter(reads).buffered(ARTIFACTS_IN_FLIGHT).try_collect().await
+        };
+        let ((), signed) = futures::try_join!(recorded, signed)?;
+        for (support, Support { signatures, attestations, .. }) in support.iter_mut().zip(signed) {
+            (support.signatures, support.attestations) = (signatures, attestations);
         }
         Ok(support)
-    }
-}
-
-fn signer(signer: &quorate_sigstore::Signer) -> Signer {
-    Signer {
-        names: signer.names().map(str::to_owned).collect(),
-        identity: signer.credential.identity().map(str::to_owned),
-        key_id: signer.credential.key().id(),
-        is_untrusted: matches!(signer.standing, Standing::Untrusted(_)),
     }
 }

@@ -21,6 +21,7 @@ pub mod packages;
 mod policy_file;
 mod recent_writes;
 mod results;
+mod signed;
 
 pub use error::{ConfigError, Error};
 pub use gate::{Gate, Report};

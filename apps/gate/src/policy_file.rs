@@ -4,6 +4,7 @@
 //! open a gate.
 
 use std::collections::BTreeSet;
+use std::num::NonZeroU16;
 use std::path::Path;
 use std::time::Duration;
 
@@ -28,6 +29,7 @@ struct File {
     _requires: Vec<Capability>,
     #[serde(default, deserialize_with = "duration")]
     max_age: Option<Duration>,
+    max_memory_mib: Option<NonZeroU16>,
     unknown: Option<Action>,
     unsupported: Option<Action>,
     components: Option<Components>,
@@ -80,6 +82,7 @@ impl File {
             log: self.log.unwrap_or(default.log),
             mode: self.mode.unwrap_or(default.mode),
             max_age: self.max_age.unwrap_or(default.max_age),
+            max_memory: self.max_memory_mib.map_or(default.max_memory, |mib| usize::from(mib.get()) << 20),
             unknown: self.unknown.unwrap_or(default.unknown),
             unsupported: self.unsupported.unwrap_or(default.unsupported),
             components: self.components.unwrap_or(default.components),

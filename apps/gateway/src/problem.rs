@@ -195,7 +195,7 @@ impl From<&NotaryError> for Problem {
             }
             NotaryError::RetrustRequired { .. } => Self::new(StatusCode::CONFLICT, "retrust_required", error),
             NotaryError::LiftDenied { .. } => Self::new(StatusCode::FORBIDDEN, "lift_denied", error),
-            NotaryError::Advisory(_) => Self::invalid(error),
+            NotaryError::Advisory(_) | NotaryError::TooLarge { .. } => Self::invalid(error),
             NotaryError::Authorship(_) | NotaryError::Receipt { .. } | NotaryError::SbomChanged(_) => {
                 Self::new(StatusCode::BAD_GATEWAY, UNVERIFIED, error)
             }

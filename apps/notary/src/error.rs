@@ -96,6 +96,12 @@ pub enum Error {
         /// The digest that was given.
         sha256: String,
     },
+    /// What the ledger holds about an artifact does not fit into the memory of a check.
+    #[error("its records, aliases and documents need more than the {} MiB that a check may use", limit >> 20)]
+    TooLarge {
+        /// The limit in bytes.
+        limit: usize,
+    },
     /// A version range, an advisory or an exception cannot be written.
     #[error(transparent)]
     Advisory(#[from] AdvisoryError),

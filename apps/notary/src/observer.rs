@@ -79,6 +79,10 @@ pub enum Notice {
         /// The former alias.
         withdrawal: Withdrawal,
     },
+    /// The artifact with this name was untrusted without reading its history, which is too large.
+    AliasesUnread(String),
+    /// The history of this key is too large to be read, so a retraction has not restored its earlier value.
+    NotRepaired(String),
     /// The ledger has its first version range, which clients of earlier releases do not see.
     FirstRange,
     /// An advisory was not withdrawn under its alias, because it also blocks another vulnerability.

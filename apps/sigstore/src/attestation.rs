@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_client::{Hash, Ledger, LogIndex, Micros, PutOptions, Query, ReadOptions, Transaction, Value};
+use quorate_client::{Hash, Ledger, LogIndex, Micros, PutOptions, ReadOptions, Transaction, Value};
 use quorate_core::hash::sha256;
 use quorate_keys::Key;
 use quorate_keys::registry::{ATTESTATION, ATTESTATION_DOCUMENT};
@@ -64,17 +64,6 @@ pub struct Attestation {
 pub(crate) struct Stored {
     pub(crate) document: Document,
     pub(crate) keys: Vec<PublicKey>,
-}
-
-/// An attestation that the ledger lists for a subject.
-#[derive(Debug)]
-pub struct ListedAttestation {
-    /// The ledger key that lists it.
-    pub key: String,
-    /// The transaction that wrote that key.
-    pub index: LogIndex,
-    /// The attestation, or why it does not count.
-    pub verified: Result<Attestation, Error>,
 }
 
 /// The value of `attestation/<subject>/<document>`.
@@ -210,6 +199,7 @@ impl Attestations {
     /// Stores an attestation under each of its subjects. Repeating this writes nothing, so the original time stands.
     pub async fn store(&self, attestation: &Attestation) -> Result<(), Error> {
         let Attestation { sha256, document, signers, .. } = attestation;
+        document.check_limits()?;
         let reference = |stored: Option<&Value>| {
             // An earlier call may have verified other signatures of the same envelope.
             let earlier = stored.and_then(|it| serde_json::from_slice::<Reference>(&it.value).ok());
@@ -259,32 +249,6 @@ impl Attestations {
         Ok(())
     }
 
-    /// All attestations about any of these digests, which are in lowercase hex. The list is proven complete, oldest first.
-    pub async fn list(&self, subjects: &[String]) -> Result<Vec<ListedAttestation>, Error> {
-        let mut found = BTreeMap::<String, ListedAttestation>::new();
-        for subject in subjects {
-            let prefix = prefix(subject);
-            let scan = self.ledger.scan(Query::Prefix(prefix.clone().into()), ReadOptions::new());
-            for entry in scan.with_absent().all().await? {
-                let key = String::from_utf8_lossy(&entry.key).into_owned();
-                let document = key[prefix.as_ref().len()..].to_owned();
-                let is_new = found.get(&document).is_none_or(|known| known.verified.is_err());
-                let Some(index) = entry.written.map(|it| it.index).filter(|_| is_new) else { continue };
-                let verified = match entry.value {
-                    Some(_) => self.load(subject, &document, index).await,
-                    None => Err(GONE),
-                };
-                if let Err(Error::Client(error)) = verified {
-                    return Err(error.into());
-                }
-                found.insert(document, ListedAttestation { key, index, verified });
-            }
-        }
-        let mut found: Vec<_> = found.into_values().collect();
-        found.sort_by_key(|listed| listed.index);
-        Ok(found)
-    }
-
     pub(crate) async fn load(
         &self,
         subject: &str,
@@ -293,7 +257,24 @@ impl Attestations {
     ) -> Result<Attestation, Error> {
         require_hash(document)?;
         let (value, time) = write_at(&self.ledger, &prefix(subject).join(document), index).await?;
-        let Stored { document, keys } = self.fetch(document, &value.value).await?;
+        self.load_referenced(subject, document, &value.value, time).await
+    }
+
+    /// The length and the predicate type that the value of a key in the index claims for its document.
+    pub fn described_by(reference: &[u8]) -> Option<(usize, String)> {
+        let Reference { size, predicate_type, .. } = serde_json::from_slice(reference).ok()?;
+        Some((size, predicate_type))
+    }
+
+    /// Reads and verifies the attestation with this SHA-256, given the value that lists it for a subject, and the time of that write.
+    pub async fn load_referenced(
+        &self,
+        subject: &str,
+        document: &str,
+        reference: &[u8],
+        time: Micros,
+    ) -> Result<Attestation, Error> {
+        let Stored { document, keys } = self.fetch(document, reference).await?;
         if !document.statement.subjects.contains(subject) {
             return Err(Error::Unverified("the stored document is about another artifact"));
         }
@@ -316,7 +297,7 @@ fn require_hash(document: &str) -> Result<(), Error> {
     Hash::from_hex(document).map(drop).map_err(|error| Error::invalid("attestation key", error))
 }
 
-fn prefix(subject: &str) -> Key {
+pub(crate) fn prefix(subject: &str) -> Key {
     ATTESTATION.key(format!("{subject}/"))
 }
 

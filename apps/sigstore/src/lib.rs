@@ -20,6 +20,7 @@ mod authenticate;
 mod error;
 mod exposure;
 mod format;
+mod listing;
 mod log;
 mod rehash;
 mod signer;
@@ -28,7 +29,7 @@ mod trust;
 #[cfg(test)]
 mod tests;
 
-pub use attestation::{Attestation, Attestations, ListedAttestation};
+pub use attestation::{Attestation, Attestations};
 pub use authenticate::{CheckedBundle, authenticate};
 pub use error::Error;
 pub use exposure::{Exposure, SignedArtifact};
@@ -36,6 +37,7 @@ pub use format::bundle::Bundle;
 pub use format::document::{Document, Format};
 pub use format::entry::{Entry, Submission};
 pub use format::statement::Statement;
+pub use listing::ListedAttestation;
 pub use log::descriptor::Descriptor;
 pub use log::handle::Log;
 pub use log::replay::Replay;

@@ -17,6 +17,8 @@ pub struct StoredFile {
 impl StoredFile {
     /// The length of the longest file that can be read back.
     pub const MAX_SIZE: usize = 256 << 20;
+    /// The length of the longest file that a verdict reads, and that can be stored.
+    pub const MAX_CHECKED_SIZE: usize = 128 << 20;
     /// The length of each part but the last.
     pub const PART_SIZE: usize = 512 << 10;
 

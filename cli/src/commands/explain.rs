@@ -69,10 +69,15 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             return Err(failure.into());
         }
         let ledger = session.client.ledger(gate.ledger());
-        let notary = Notary::new(ledger.clone());
-        let profiles = notary.examine(&[artifacts.all(), artifacts.subjects()].concat()).await?;
+        let notary = Notary::new(ledger.clone()).with_max_memory(gate.policy().max_memory);
+        let all = [artifacts.all(), artifacts.subjects()].concat();
+        let mut lookup = notary.lookup(&all).with_signers();
+        let reviews = lookup.review(&all).await?;
+        let profiles = lookup.examine(&reviews).await?;
+        let authors = Authors::read(&ledger, &lookup, &profiles).await?;
+        drop(lookup);
         let context = Context {
-            authors: Authors::read(&ledger, &profiles).await?,
+            authors,
             by_hash: examine_by_hash(&notary, &profiles).await?,
             argument: &args.artifact.to_string_lossy(),
             ledger: gate.ledger(),

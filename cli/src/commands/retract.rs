@@ -163,10 +163,11 @@ async fn facts_of(session: &Session, args: &Args, name: &OsStr) -> Result<Vec<Re
     let mut selected = Vec::new();
     let mut seen = BTreeSet::new();
     let mut missing: BTreeSet<_> = args.document.iter().collect();
-    for profile in session.notary().examine(artifacts.distinct()).await? {
+    let stated = session.notary().stated_documents(artifacts.distinct()).await?;
+    for (artifact, documents) in artifacts.distinct().iter().zip(stated) {
         let mut digests = Vec::new();
         let mut has_erased = false;
-        for document in profile.documents.iter().filter(|document| seen.insert(document.fact())) {
+        for document in documents.iter().filter(|document| seen.insert(document.fact())) {
             match &document.origin {
                 Origin::Attached(sha256) | Origin::Attested(sha256) if args.document.contains(sha256) => {
                     missing.remove(sha256);
@@ -177,9 +178,9 @@ async fn facts_of(session: &Session, args: &Args, name: &OsStr) -> Result<Vec<Re
             }
         }
         if args.erased && has_erased {
-            selected.push(Retractable::Erased(profile.review.artifact));
+            selected.push(Retractable::Erased(artifact.clone()));
         } else if !digests.is_empty() {
-            selected.push(Retractable::Documents(profile.review.artifact, digests));
+            selected.push(Retractable::Documents(artifact.clone(), digests));
         }
     }
     if let Some(sha256) = missing.pop_first() {

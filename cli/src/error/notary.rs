@@ -45,6 +45,11 @@ impl From<Error> for CliError {
                 error,
                 "`quorate explain ARTIFACT` shows why; only a notary or an administrator can lift it, with `quorate notarize ARTIFACT --retrust`",
             ),
+            Error::TooLarge { .. } => Self::message(
+                Exit::NotFound,
+                error,
+                "a notary removes the excess with `quorate retract` (docs/verdicts.md#limits)",
+            ),
             Error::NoSuchDocument { .. } => {
                 Self::message(Exit::NotFound, error, "`quorate explain ARTIFACT` lists its documents")
             }

@@ -108,6 +108,14 @@ fn message(notice: &Notice) -> String {
             text::line(id),
             text::line(selected)
         ),
+        Notice::AliasesUnread(name) => format!(
+            "{} is untrusted, but its history is too large to be read, so a check under another of its names may miss that; \
+             remove the excess with `quorate retract`, and repeat this command",
+            text::line(name)
+        ),
+        Notice::NotRepaired(key) => {
+            format!("the history of {} is too large to be read, so its earlier value was not restored", text::line(key))
+        }
         Notice::FirstRange => "this is the ledger's first version range, and clients of earlier releases do not see ranges: add \
              requires = [\"ranges\"] to each gate policy, which makes their gates refuse everything until they are upgraded"
             .to_owned(),

@@ -43,7 +43,9 @@ pub(crate) fn notary_to_python(py: Python<'_>, error: NotaryError) -> PyErr {
         | NotaryError::RepositorySignature { .. }
         | NotaryError::NoSuchDocument { .. }
         | NotaryError::SbomWithoutSubject => PyValueError::new_err(message),
-        NotaryError::UnknownLeaf(_) | NotaryError::Internal(_) => plain("QuorateError"),
+        NotaryError::TooLarge { .. } | NotaryError::UnknownLeaf(_) | NotaryError::Internal(_) => {
+            plain("QuorateError")
+        }
     }
 }
 

@@ -188,6 +188,9 @@ fn warning(notice: &Notice) -> Option<String> {
         Notice::UnversionedPackage(name) => {
             Some(format!("{name} has no version, so it covers no numbered version; write {name}@* for all of them"))
         }
+        Notice::AliasesUnread(name) => Some(format!(
+            "the history of {name} is too large to be read, so a check under another of its names may miss the untrust"
+        )),
         Notice::FirstRange => Some(
             "this is the ledger's first version range, and clients of earlier releases do not see ranges: add \
              requires = [\"ranges\"] to each gate policy, which makes their gates refuse everything"

@@ -71,7 +71,7 @@ fn is_untrusted(artifact: &Artifact, lines: &str) -> bool {
         for index in needs.transactions {
             facts.add_transaction(index, None, Authority::Lift);
         }
-        for file in needs.files {
+        for file in needs.files.into_keys() {
             facts.add_file(ParsedFile::new(file, ATTESTATION));
         }
     }

@@ -3,6 +3,8 @@
 
 mod attestations;
 mod decisions;
+mod flooding;
+mod growth;
 mod nesting;
 mod records;
 mod refusals;

@@ -177,6 +177,9 @@ fn recorded(recorded: &Recorded) -> Document {
         Notice::AliasDropped { name, withdrawal } => {
             Some(format!("{name} is no longer linked to {}", withdrawal.identity))
         }
+        Notice::AliasesUnread(name) => Some(format!(
+            "the history of {name} is too large to be read, so a check under another of its names may miss the untrust"
+        )),
         Notice::FirstRange => Some(
             "this is the first version range in the ledger, and gates of earlier releases do not see ranges: add \
              requires = [\"ranges\"] to their policies, so that they fail closed"

@@ -3,7 +3,9 @@
 use axum::response::{IntoResponse as _, Response};
 use quorate_client::{Error as ClientError, Hash, ReadOptions};
 use quorate_keys::registry::ATTESTATION;
-use quorate_sigstore::{Attestation, Attestations, Error, Log, PublicKey, SignerRegistry, read_public_key};
+use quorate_sigstore::{
+    Attestation, Attestations, Error, ListedAttestation, Log, PublicKey, SignerRegistry, read_public_key,
+};
 use quorate_time::rfc3339;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
@@ -136,23 +138,21 @@ pub(super) async fn read(call: Call) -> Result<Response, Problem> {
     let wanted = wanted.map(|hex| Hash::from_hex(&hex.to_ascii_lowercase())).transpose();
     let wanted = wanted.map_err(|_| Problem::invalid_field("sha256", "expected 64 hex digits"))?;
     let store = Store::open(&call).await?;
-    let listed = store.attestations.list(&[subject]).await?;
-    let mut valid = listed.iter().filter_map(|it| it.verified.as_ref().ok());
-    if let Some(wanted) = wanted {
-        let found = valid.find(|it| it.sha256 == wanted);
+    let (mut valid, mut invalid, mut found) = (Vec::new(), Vec::new(), None);
+    let add = |ListedAttestation { key, index, verified }| match verified {
+        Ok(attestation) if wanted.is_some() => found = Some(attestation),
+        Ok(attestation) => valid.push(store.row(&attestation)),
+        Err(error) => {
+            invalid.push(json!({"key": key, "index": index.to_string(), "reason": error.to_string()}))
+        }
+    };
+    store.attestations.for_each(&[subject], wanted, add).await?;
+    if wanted.is_some() {
         let found = found
             .ok_or_else(|| Problem::not_found("the subject has no valid attestation with this SHA-256"))?;
         return Ok(response(JSON, found.document.bytes().to_vec()));
     }
-    let invalid = listed.iter().filter_map(|it| {
-        let error = it.verified.as_ref().err()?;
-        Some(json!({"key": it.key, "index": it.index.to_string(), "reason": error.to_string()}))
-    });
-    let body = json!({
-        "attestations": valid.map(|attestation| store.row(attestation)).collect::<Json>(),
-        "invalid": invalid.collect::<Json>(),
-        "warnings": store.warning.as_slice(),
-    });
+    let body = json!({"attestations": valid, "invalid": invalid, "warnings": store.warning.as_slice()});
     Ok(Document(body).into_response())
 }
 

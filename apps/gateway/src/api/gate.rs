@@ -72,6 +72,10 @@ fn check_size(policy: &str, artifacts: &[Artifact]) -> Result<(), Problem> {
 fn parse_policy(text: &str, ledger: &str) -> Result<GatePolicy, Problem> {
     let invalid = |problem: String| Problem::invalid_field("policy", problem.trim_end());
     let policy = quorate_gate::parse_policy(text).map_err(invalid)?;
+    // The gateway's memory is shared by all callers.
+    if policy.max_memory > GatePolicy::MAX_MEMORY {
+        return Err(invalid(format!("max_memory_mib must be at most {}", GatePolicy::MAX_MEMORY >> 20)));
+    }
     match policy.ledger() {
         Some(named) if named != ledger => {
             Err(invalid(format!("it names the ledger {named}, but the path names {ledger}")))

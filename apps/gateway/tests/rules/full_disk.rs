@@ -37,6 +37,7 @@ impl TrustStore for Disk {
 }
 
 #[tokio::test]
+#[expect(clippy::disallowed_methods, reason = "the key is the user's own")]
 async fn a_client_returns_its_write_and_sends_no_other_until_the_checkpoint_is_stored() {
     let (cluster, disk) = (MemoryCluster::new(), Arc::<Disk>::default());
     let warnings = Arc::<Mutex<Vec<String>>>::default();

@@ -133,7 +133,7 @@ impl<'a> Examiner<'a> {
             let keys = keys.into_iter().chain(attestations.into_iter().cloned()).collect();
             self.histories.add(&mut self.facts, keys).await?;
             self.histories.add_transactions(&mut self.facts, transactions).await?;
-            for file in files {
+            for file in files.into_keys() {
                 let content = self.content(&file);
                 self.facts.add_file(ParsedFile::from_index(file, content));
             }

@@ -6,7 +6,7 @@ use quorate_client::{
     Bytes, Committed, Error as ClientError, Hash, Mark, Precondition, PutOptions, Revision, Transaction,
 };
 use quorate_keys::registry::{INDEXED, RETRACTIONS, SEAL};
-use quorate_verdict::rule::{Judgement, Retraction, Slot, View, Withdrawal};
+use quorate_verdict::rule::{Judgement, Plan, Retraction, Slot, View, Withdrawal};
 use quorate_verdict::{Artifact, Record, Status};
 
 use super::change::{Change, Draft};
@@ -30,7 +30,15 @@ pub(super) struct Mode<'a> {
     pub(super) idempotency_key: Option<&'a [u8]>,
 }
 
+/// Planning takes time in proportion to the square of the number of stored aliases.
+const MAX_REACH: usize = 50_000;
+/// A longer record could state identities that do not fit into an alias entry.
+const MAX_BLIND_RECORD: usize = 64 << 10;
+
+type Drafted = (Draft, Vec<Judgement>, Basis);
+
 /// The state of the keys when they were read.
+#[derive(Default)]
 struct Basis {
     revisions: BTreeMap<String, Revision>,
     replaceable: BTreeSet<String>,
@@ -58,7 +66,7 @@ impl Notary {
         let Some(index) = first else { return result };
         let mut draft = match self.before(index) {
             Some(earlier) => earlier.draft(artifacts, change).await?.0,
-            None => change.draft(View::default(), artifacts),
+            None => change.draft(Plan::new(View::default()), artifacts),
         };
         match result {
             Ok((same, committed)) => Ok((Draft { notices: draft.notices, ..same }, committed)),
@@ -69,16 +77,45 @@ impl Notary {
         }
     }
 
-    /// Also returns what the ledger says about each artifact, and the state of the keys apart from their seals.
-    async fn draft(
-        &self,
-        artifacts: &[Artifact],
-        change: &Change<'_>,
-    ) -> Result<(Draft, Vec<Judgement>, Basis), Error> {
-        let mut lookup = Lookup::new(self).quiet().shallow_if(change.is_routine());
+    /// Drafts a transaction for as many of the artifacts as can be read together. Also returns what the ledger says about each, and the
+    /// state of the keys apart from their seals. An untrust never fails for what a builder has written.
+    async fn draft(&self, mut artifacts: &[Artifact], change: &Change<'_>) -> Result<Drafted, Error> {
+        loop {
+            match (self.draft_all(artifacts, change).await, artifacts) {
+                (Err(Error::TooLarge { .. }), [artifact]) if change.is_untrust() => {
+                    return self.draft_blind(artifact, change).await;
+                }
+                (Err(Error::TooLarge { .. }), [_, _, ..]) => artifacts = &artifacts[..artifacts.len() / 2],
+                (result, _) => return result,
+            }
+        }
+    }
+
+    /// The first record usually names the artifact's commit or manifest, and no later write can displace it.
+    async fn draft_blind(&self, artifact: &Artifact, change: &Change<'_>) -> Result<Drafted, Error> {
+        let mut history =
+            self.ledger.history(artifact.key()).options(self.read_options).oldest_first().page_size(1);
+        let first = history.next_page().await?.and_then(|page| page.entries.into_iter().next()?.value);
+        let first = first.map(|it| it.value).filter(|value| value.len() <= MAX_BLIND_RECORD);
+        let mut draft = change.draft(Plan::blind(artifact, first.as_deref()), std::slice::from_ref(artifact));
+        draft.is_blind = true;
+        draft.notices.push(Notice::AliasesUnread(artifact.name.clone()));
+        Ok((draft, Vec::new(), Basis::default()))
+    }
+
+    async fn draft_all(&self, artifacts: &[Artifact], change: &Change<'_>) -> Result<Drafted, Error> {
+        let mut lookup = Lookup::new(&self.bounded(artifacts)).quiet().shallow_if(change.is_routine());
         let judgements = lookup.judge(artifacts).await?;
         let Lookup { facts, revisions, replaced, .. } = lookup;
-        let mut draft = change.draft(facts.into_view(), artifacts);
+        let (view, too_large) = (facts.into_view(), Error::TooLarge { limit: self.max_memory });
+        if change.is_untrust() && artifacts.iter().any(|it| view.reach(it) > MAX_REACH + 4 * it.aliases.len())
+        {
+            return Err(too_large);
+        }
+        let mut draft = change.draft(Plan::new(view), artifacts);
+        if change.is_untrust() && !draft.fits() {
+            return Err(too_large);
+        }
         if change.status() == Status::Trusted {
             let covered = artifacts.iter().zip(&judgements).take(draft.artifacts).filter_map(
                 |(artifact, judgement)| {
@@ -100,9 +137,13 @@ impl Notary {
         let (draft, judgements, mut basis) = self.draft(artifacts, change).await?;
         // The untrust may be newer than the check in `admit`.
         change.refuse_lifts(artifacts, &judgements)?;
-        let recorded =
-            draft.seals.keys().map(Hash::to_string).filter(|key| basis.revisions.contains_key(key));
+        let recorded = draft
+            .seals
+            .keys()
+            .map(Hash::to_string)
+            .filter(|key| draft.is_blind || basis.revisions.contains_key(key));
         basis.sealed = self.sealed(recorded).await?;
+        let mode = Mode { is_unconditional: mode.is_unconditional || draft.is_blind, ..mode };
         let transaction = draft.transaction(&basis, change, mode);
         if transaction.is_empty() {
             return Ok((draft, None));

@@ -10,6 +10,8 @@ use quorate_verdict::gate::{Action, ApprovalRule, Components, Endorsement, decid
 use quorate_verdict::rule::{Concern, Contents, Profile};
 use quorate_verdict::{Artifact, Assessment, Decision, GatePolicy, Kind, Outcome, Refusal, Review, Support};
 
+use super::allowance::Parts;
+use super::current::newest;
 use super::handle::Notary;
 use super::receipts::save_receipts;
 use crate::error::Error;
@@ -71,6 +73,24 @@ struct Candidate<'a> {
     review: &'a Review,
     profile: Option<&'a Profile>,
     component_of: Option<&'a str>,
+}
+
+/// A [`Finding`] to whose decision a refusal may still be added.
+struct Decided {
+    artifact: Artifact,
+    component_of: Option<String>,
+    assessment: Assessment,
+    concerns: Vec<Concern>,
+    decision: Decision,
+    endorsement: Option<Endorsement>,
+}
+
+/// The results so far.
+#[derive(Default)]
+struct Checked {
+    artifacts: Vec<Decided>,
+    components: Vec<Decided>,
+    checkpoint: Option<Arc<CertifiedCheckpoint>>,
 }
 
 impl Authentication {
@@ -143,49 +163,87 @@ impl Notary {
         requirements: &Requirements,
         endorse: Option<Endorse<'_>>,
     ) -> Result<Authentication, Error> {
-        let notary = self.for_verdicts();
-        let mut lookup = self.lookup();
-        let examine = async {
+        let all = [artifacts.all(), artifacts.subjects()].concat();
+        let check = async {
             // The client refuses any later response that is older, so one node cannot hide an untrust that another proves.
-            notary.ledger.newest_of_all(None).await?;
-            let reviews = lookup.review(&[artifacts.all(), artifacts.subjects()].concat()).await?;
-            lookup.examine(&reviews).await
+            self.for_verdicts().ledger.newest_of_all(None).await?;
+            let mut checked = Checked::default();
+            let mut parts = Parts::new(all.len());
+            while let Some(part) = parts.next_part() {
+                // The subjects of SBOMs come last, and need no endorsement.
+                let endorsed = artifacts.all().iter().take(part.end).skip(part.start);
+                let endorsements: Vec<_> = endorse.iter().flat_map(|it| endorsed.clone().map(it)).collect();
+                match self.check_part(&all[part.clone()], requirements, endorsements, &mut checked).await {
+                    Err(Error::TooLarge { .. }) if parts.split() => {}
+                    Err(error @ Error::TooLarge { .. }) => {
+                        checked.artifacts.push(too_large(&all[part.start], &error))
+                    }
+                    result => result?,
+                }
+            }
+            Ok::<_, Error>(checked)
         };
-        let (profiles, is_pending) = futures::join!(examine, awaits_acceptance(self.ledger.client()));
-        let (profiles, is_pending) = (profiles?, is_pending?);
+        let (checked, is_pending) = futures::join!(check, awaits_acceptance(self.ledger.client()));
+        let (checked, is_pending) = (checked?, is_pending?);
+        let finding = |mut decided: Decided| {
+            if is_pending {
+                decided.decision.await_acceptance();
+            }
+            decided.finding()
+        };
+        Ok(Authentication {
+            findings: checked.artifacts.into_iter().chain(checked.components).map(finding).collect(),
+            unchecked: artifacts.unchecked().to_vec(),
+            checkpoint: checked.checkpoint,
+        })
+    }
+
+    /// Decides on some of the artifacts with one lookup. It adds nothing to `checked` if it fails.
+    async fn check_part(
+        &self,
+        artifacts: &[Artifact],
+        requirements: &Requirements,
+        endorsements: Vec<Endorsement>,
+        checked: &mut Checked,
+    ) -> Result<(), Error> {
+        let (policy, for_components) = (requirements.policy(), requirements.policy_for_components());
+        let mut lookup = self.lookup(artifacts).for_policy(&policy);
+        let reviews = lookup.review(artifacts).await?;
+        let profiles = lookup.examine(&reviews).await?;
 
         let mut candidates: Vec<_> = profiles.iter().map(Candidate::of).collect();
         if requirements.components {
             candidates.extend(self.components(&profiles));
         }
-        let (policy, for_components) = (requirements.policy(), requirements.policy_for_components());
         let reviews: Vec<_> = candidates.iter().map(|it| it.review.clone()).collect();
         let mut support = vec![Support::default(); reviews.len()];
-        notary.add_writers(&policy, &reviews, &mut support).await?;
-        notary.add_sboms(&policy, &profiles, &mut support).await?;
-        for (support, artifact) in support.iter_mut().zip(artifacts.all()) {
-            support.endorsement = endorse.map(|endorse| endorse(artifact));
+        lookup.add_writers(&policy, &reviews, &mut support).await?;
+        lookup.add_sboms(&policy, &profiles, &mut support).await?;
+        for (support, endorsement) in support.iter_mut().zip(endorsements) {
+            support.endorsement = Some(endorsement);
         }
 
-        let mut findings = Vec::new();
-        for (candidate, support) in candidates.into_iter().zip(&support) {
+        for (candidate, support) in candidates.into_iter().zip(support) {
             let artifact = &candidate.review.artifact;
             let policy = if artifact.kind == Kind::Component { &for_components } else { &policy };
-            let mut decision = decide(policy, candidate.review, candidate.profile, support);
+            let decision = decide(policy, candidate.review, candidate.profile, &support);
             // The subject of an SBOM needs no record, and is listed only if it is refused.
             if artifact.is_sbom_subject() && decision.refusals.is_empty() {
                 continue;
             }
-            if is_pending {
-                decision.await_acceptance();
-            }
-            findings.push(candidate.finding(decision, support.endorsement.as_ref()));
+            let list =
+                if candidate.profile.is_some() { &mut checked.artifacts } else { &mut checked.components };
+            list.push(Decided {
+                artifact: artifact.clone(),
+                component_of: candidate.component_of.map(str::to_owned),
+                assessment: candidate.review.decisive().clone(),
+                concerns: candidate.profile.map(Profile::concerns).unwrap_or_default(),
+                decision,
+                endorsement: support.endorsement,
+            });
         }
-        Ok(Authentication {
-            findings,
-            unchecked: artifacts.unchecked().to_vec(),
-            checkpoint: lookup.checkpoint,
-        })
+        checked.checkpoint = newest(checked.checkpoint.take(), lookup.checkpoint);
+        Ok(())
     }
 
     /// The components of the artifacts' own SBOMs. An SBOM that several artifacts share is listed once, under the first.
@@ -194,9 +252,12 @@ impl Notary {
         let mut listed_sboms = BTreeSet::new();
         for profile in profiles {
             let name = &profile.review.artifact.name;
-            let mut listed = BTreeSet::new();
+            let (mut listed, mut lists) = (BTreeSet::new(), BTreeSet::new());
             for document in profile.documents.iter().filter(|it| listed_sboms.insert(&it.origin)) {
                 let Contents::Sbom(sbom) = &document.contents else { continue };
+                if !lists.insert(Arc::as_ptr(sbom).addr()) {
+                    continue;
+                }
                 for component in sbom.unnamed.iter().cloned() {
                     let sbom = format!("what is attached to {name}");
                     self.observer.notice(&Notice::UnnamedComponent { sbom, component });
@@ -239,10 +300,20 @@ impl<'a> Candidate<'a> {
     const fn of(profile: &'a Profile) -> Self {
         Self { review: &profile.review, profile: Some(profile), component_of: None }
     }
+}
 
-    fn finding(self, decision: Decision, endorsement: Option<&Endorsement>) -> Finding {
-        let mut artifact = self.review.artifact.clone();
-        let mut assessment = self.review.decisive().clone();
+fn too_large(artifact: &Artifact, error: &Error) -> Decided {
+    let mut decision = Decision::new(artifact);
+    decision.refuse_as_too_large(error);
+    let mut assessment = Assessment::unread(artifact.sha256);
+    assessment.reason = error.to_string();
+    let (component_of, concerns, endorsement) = Default::default();
+    Decided { artifact: artifact.clone(), component_of, assessment, concerns, decision, endorsement }
+}
+
+impl Decided {
+    fn finding(self) -> Finding {
+        let Self { mut artifact, component_of, mut assessment, concerns, decision, endorsement } = self;
         if artifact.is_sbom_subject() {
             artifact.sha256 = assessment.key;
         }
@@ -258,11 +329,11 @@ impl<'a> Candidate<'a> {
         assessment.verdict = decision.verdict();
         Finding {
             artifact,
-            component_of: self.component_of.map(str::to_owned),
+            component_of,
             assessment,
             outcome: decision.outcome(),
             refusals: decision.refusals,
-            concerns: self.profile.map(Profile::concerns).unwrap_or_default(),
+            concerns,
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_client::Hash;
-use quorate_verdict::rule::{Judgement, Plan, Slot, StatedFact, View};
+use quorate_verdict::rule::{Judgement, Plan, Slot, StatedFact};
 use quorate_verdict::{Artifact, Kind, Outcome, Record, Status, Verdict};
 
 use crate::error::Error;
@@ -43,6 +43,8 @@ pub(super) struct Draft {
     /// The components that get no record.
     pub(super) kept: Vec<Hash>,
     pub(super) notices: Vec<Notice>,
+    /// Whether it was made without reading the keys: see [`Plan::blind`].
+    pub(super) is_blind: bool,
 }
 
 impl Change<'_> {
@@ -56,6 +58,10 @@ impl Change<'_> {
     /// `unsupported` weakens an untrust too, because a check can be told to allow it.
     pub(super) fn can_lift(&self) -> bool {
         self.status() != Status::Untrusted
+    }
+
+    pub(super) const fn is_untrust(&self) -> bool {
+        matches!(self, Self::Record { status: Status::Untrusted, .. })
     }
 
     pub(super) const fn retrusts(&self) -> bool {
@@ -94,8 +100,7 @@ impl Change<'_> {
     }
 
     /// Plans the writes for as many artifacts as fit into a transaction.
-    pub(super) fn draft(&self, view: View, artifacts: &[Artifact]) -> Draft {
-        let mut plan = Plan::new(view);
+    pub(super) fn draft(&self, mut plan: Plan, artifacts: &[Artifact]) -> Draft {
         let mut draft = Draft::default();
         let mut recorded = Vec::new();
         for artifact in artifacts {
@@ -143,6 +148,14 @@ impl Change<'_> {
 }
 
 impl Draft {
+    /// Whether a node accepts it. The aliases that builders have stored for one artifact can exceed any limit.
+    pub(super) fn fits(&self) -> bool {
+        let lengths = || self.writes.values().map(Vec::len);
+        self.writes.len() + self.seals.len() <= 4 * MAX_WRITES
+            && lengths().all(|length| length <= MAX_BYTES)
+            && lengths().sum::<usize>() <= 8 * MAX_BYTES
+    }
+
     /// Notes what it takes to change the status of an artifact's own record from `was` to `status`.
     fn note_lift(&mut self, artifact: &Artifact, was: Option<Verdict>, status: Status, retrust: bool) {
         let now = Verdict::from(status);
@@ -186,7 +199,7 @@ mod tests {
                 (0..count).map(|n| Artifact::from_hash(sha256(&[&n.to_be_bytes()]))).collect();
             let change =
                 Change::Record { status: Status::Untrusted, encode: &|_, _| vec![0; bytes], retrust: false };
-            change.draft(View::default(), &artifacts).artifacts
+            change.draft(Plan::new(Default::default()), &artifacts).artifacts
         };
         assert_eq!([covered(1_001, 10), covered(3, 10)], [MAX_WRITES, 3]);
         assert_eq!([covered(3, MAX_BYTES + 1), covered(3, MAX_BYTES / 2)], [1, 2]);

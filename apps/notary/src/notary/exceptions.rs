@@ -8,8 +8,7 @@ use quorate_verdict::rule::{Exception, Facts, StoredException};
 use quorate_verdict::{Artifact, Kind, Record};
 
 use super::advisories::encode;
-use super::handle::Notary;
-use super::histories::PAGE;
+use super::handle::{Notary, PAGE};
 use super::lookup::Lookup;
 use crate::error::{AdvisoryError, Error};
 

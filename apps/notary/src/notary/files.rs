@@ -1,8 +1,11 @@
 //! Writes and reads the parts of a [`StoredFile`].
 
+use futures::{StreamExt as _, TryStreamExt as _};
 use quorate_client::{Error, Ledger, PutOptions, ReadOptions, Transaction};
 use quorate_core::hash::sha256;
 use quorate_verdict::StoredFile;
+
+use super::handle::IN_FLIGHT;
 
 /// Writes the parts of a file that are not there yet.
 #[expect(clippy::disallowed_methods, reason = "users of this library choose their own prefix")]
@@ -12,8 +15,8 @@ pub async fn store_file(
     prefix: &'static str,
     bytes: &[u8],
 ) -> Result<StoredFile, Error> {
-    if bytes.len() > StoredFile::MAX_SIZE {
-        let message = format!("a file may have at most {} bytes", StoredFile::MAX_SIZE);
+    if bytes.len() > StoredFile::MAX_CHECKED_SIZE {
+        let message = format!("a file may have at most {} MiB", StoredFile::MAX_CHECKED_SIZE >> 20);
         return Err(Error::InvalidArgument { field: prefix.to_owned(), message });
     }
     let file = StoredFile { prefix, sha256: sha256(&[bytes]).to_string(), size: bytes.len() };
@@ -34,9 +37,11 @@ pub async fn fetch_file(
     ledger: &Ledger,
     options: ReadOptions,
 ) -> Result<Option<Vec<u8>>, Error> {
-    let mut bytes = Vec::new();
-    for key in file.keys() {
-        match ledger.get(key, options).await?.value {
+    let mut bytes = Vec::with_capacity(file.size.min(StoredFile::MAX_CHECKED_SIZE));
+    let reads: Vec<_> = file.keys().map(|key| ledger.get(key, options)).collect();
+    let mut reads = futures::stream::iter(reads).buffered(IN_FLIGHT);
+    while let Some(read) = reads.try_next().await? {
+        match read.value {
             Some(part) if part.value.len() <= StoredFile::PART_SIZE => bytes.extend_from_slice(&part.value),
             _ => break,
         }

@@ -1,175 +1,86 @@
-//! Reads the histories of keys with few calls.
+//! Reads the histories of keys with few calls, and without what is retracted.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeMap;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use quorate_client::{
-    Authority, CertifiedCheckpoint, Entry, HistoryEntry, KeyState, LogIndex, Mark, OpKind, OperationRecord,
-    Query, Revision, ScanPage, Value,
+    Authority, Entry, History, HistoryEntry, KeyState, LogIndex, Mark, OpKind, OperationRecord, ReadOptions,
+    Revision, Value,
 };
-use quorate_keys::Family;
-use quorate_keys::registry::{ADVISORY, DIGEST_ALIAS, NAME_ALIAS, RANGE, RETRACTIONS};
-use quorate_verdict::rule::{Content, Write};
+use quorate_core::name::LedgerName;
+use quorate_keys::registry::{ADVISORY, INDEXED, RANGE, RETRACTIONS};
+use quorate_verdict::rule::{Content, Retractions, Sieve, Slot, Write};
 
-use super::handle::{BATCH, IN_FLIGHT, Notary};
+use super::handle::{CALLS_IN_FLIGHT, IN_FLIGHT, Notary, PAGE};
+use super::provenance::{Provenance, Provenances};
 use crate::error::Error;
-use crate::observer::{Observer, Progress, Stage};
 
-/// A scan for alias entries is abandoned once it has returned one entry for this many wanted keys.
-const KEYS_PER_SCANNED_ENTRY: usize = 8;
-/// Histories and scans that are read concurrently. Each needs a call of its own.
-pub(super) const CALLS_IN_FLIGHT: usize = 32;
-/// The largest page that a node sends.
-pub(super) const PAGE: u32 = 1_000;
 /// If this many keys were last written together, reading that transaction costs less than a proof for each.
 const SHARED_TRANSACTION: usize = 16;
 
-/// The current state of keys.
-#[derive(Debug, Default)]
-pub(super) struct Current {
-    pub(super) entries: BTreeMap<String, Entry>,
-    /// The newest checkpoint of any read; `None` if reads were not verified.
-    pub(super) checkpoint: Option<Arc<CertifiedCheckpoint>>,
+/// What a caller needs of the histories.
+#[derive(Clone, Copy)]
+pub(super) struct HistoryReader<'a> {
+    pub(super) notary: &'a Notary,
+    /// What these cover is left out, as far as a verdict does not depend on it.
+    pub(super) retractions: &'a Retractions,
+    /// Whether the history of a key with this current value can be left unread.
+    pub(super) suffices: &'a (dyn Fn(&str, &Value) -> bool + Sync),
+    /// Whether the reads were verified. A history always is, which a caller that asks for unverified reads may be unable to do.
+    pub(super) is_verified: bool,
+    /// The name of the ledger, if the signatures of records are wanted.
+    pub(super) signed_for: Option<&'a LedgerName>,
 }
 
-impl Current {
-    /// Adds a page of a scan. A key that is not UTF-8 is left out, because no rule reads one.
-    pub(super) fn add_page(&mut self, page: ScanPage) {
-        let named = |entry: Entry| Some((str::from_utf8(&entry.key).ok()?.to_owned(), entry));
-        self.entries.extend(page.entries.into_iter().filter_map(named));
-        self.checkpoint = newest(self.checkpoint.take(), page.checkpoint);
-    }
+/// The writes count against the allowance, except the newest of each key, which was counted with its current state.
+#[derive(Debug, Default)]
+pub(super) struct Histories {
+    /// Oldest first.
+    pub(super) writes: BTreeMap<String, Vec<Write>>,
+    /// What the responses have shown about the authors.
+    pub(super) provenances: Provenances,
 }
 
 /// The part of a history that has been read, newest first, and the transaction of the write before it.
-struct Partial {
-    key: String,
+struct Partial<'a> {
+    key: &'a str,
+    entry: &'a Entry,
     writes: Vec<Write>,
     previous: LogIndex,
 }
 
-/// The newer of two checkpoints.
-pub(super) fn newest(
-    one: Option<Arc<CertifiedCheckpoint>>,
-    other: Option<Arc<CertifiedCheckpoint>>,
-) -> Option<Arc<CertifiedCheckpoint>> {
-    one.into_iter().chain(other).max_by_key(|checkpoint| checkpoint.checkpoint().size)
-}
+type Keyed<'a> = (&'a str, &'a Entry);
 
-impl Notary {
-    /// Reads keys. The result has only those that were ever written.
-    pub(super) async fn read_current(
-        &self,
-        keys: &[String],
-        observer: &dyn Observer,
-    ) -> Result<Current, Error> {
-        let mut current = Current::default();
-        let mut unread: Vec<&String> = keys.iter().collect();
-        for prefix in [DIGEST_ALIAS, NAME_ALIAS, RANGE, ADVISORY].map(Family::prefix) {
-            let wanted = unread.iter().filter(|key| key.starts_with(prefix)).count();
-            if wanted >= BATCH / 2
-                && let Some(mut all) = self.scan_if_few(prefix, wanted / KEYS_PER_SCANNED_ENTRY, true).await?
-            {
-                let scanned = unread.extract_if(.., |key| key.starts_with(prefix));
-                current.entries.extend(scanned.filter_map(|key| all.entries.remove_entry(key)));
-                current.checkpoint = newest(current.checkpoint, all.checkpoint);
-            }
-        }
-        if unread.is_empty() {
-            return Ok(current);
-        }
-        let progress = Progress::start(observer, Stage::Reading, unread.len());
-        let batches: Vec<_> = unread.chunks(BATCH).map(|batch| self.get(batch)).collect();
-        let mut batches = futures::stream::iter(batches).buffered(IN_FLIGHT);
-        while let Some((count, batch)) = batches.try_next().await? {
-            current.entries.extend(batch.entries);
-            current.checkpoint = newest(current.checkpoint, batch.checkpoint);
-            progress.advance(count);
-        }
-        Ok(current)
-    }
-
-    async fn get(&self, keys: &[&String]) -> Result<(usize, Current), Error> {
-        let reads = self.ledger.get_many(keys, self.read_options).await?;
-        if reads.len() != keys.len() {
-            let message = format!("asked for {} keys, and got {} results", keys.len(), reads.len());
-            return Err(Error::Internal(message));
-        }
-        let mut current = Current::default();
-        for (&key, read) in keys.iter().zip(reads) {
-            current.checkpoint = newest(current.checkpoint, read.checkpoint);
-            if read.written.is_some() {
-                let entry = Entry {
-                    key: key.clone().into(),
-                    value: read.value,
-                    state: read.state,
-                    written: read.written,
-                };
-                current.entries.insert(key.clone(), entry);
-            }
-        }
-        Ok((keys.len(), current))
-    }
-
-    /// Reads every key that was ever written with a prefix, unless there are `limit` or more. If a ledger has far fewer such keys
-    /// than are wanted, one complete scan costs less than a proof of absence for each.
-    pub(super) async fn scan_if_few(
-        &self,
-        prefix: &str,
-        limit: usize,
-        with_values: bool,
-    ) -> Result<Option<Current>, Error> {
-        let page_size = u32::try_from(limit).unwrap_or(PAGE).min(PAGE);
-        let query = Query::Prefix(prefix.into());
-        let mut scan = self.ledger.scan(query, self.read_options).with_absent().page_size(page_size);
-        if !with_values {
-            scan = scan.keys_only();
-        }
-        let mut all = Current::default();
-        let mut count = 0;
-        while let Some(page) = scan.next_page().await? {
-            count += page.entries.len();
-            // An unverified scan omits deleted keys.
-            if page.checkpoint.is_none() || count >= limit {
-                return Ok(None);
-            }
-            all.add_page(page);
-        }
-        Ok(Some(all))
-    }
-
-    /// Reads the history of each key up to its current state, oldest first. For a current value that `suffices`, it is only that.
-    pub(super) async fn read_histories(
-        &self,
-        current: &Current,
-        suffices: impl Fn(&str, &Value) -> bool,
-    ) -> Result<BTreeMap<String, Vec<Write>>, Error> {
-        let mut histories = BTreeMap::new();
+impl<'a> HistoryReader<'a> {
+    /// Reads the history of each key up to its current state.
+    pub(super) async fn read(self, current: &'a [(String, Entry)]) -> Result<Histories, Error> {
+        let mut histories = Histories::default();
         let mut partial = Vec::new();
         let mut separate = Vec::new();
-        for (key, entry) in &current.entries {
+        for (key, entry) in current {
             let Some(value) = &entry.value else {
-                separate.push(key.clone());
+                separate.push((key.as_str(), entry));
                 continue;
             };
             let writes = vec![write_of_value(value, false)];
-            // A history is always verified, which a caller that asks for unverified reads may be unable to do.
-            // These keys hold only part of their facts in each value, so they need one regardless.
+            // These keys hold only part of their facts in each value, so they need a history in any case.
             let accumulates = [RETRACTIONS, RANGE, ADVISORY].iter().any(|it| key.starts_with(it.prefix()));
-            let is_unverified = current.checkpoint.is_none() && !accumulates;
+            let suffices =
+                (self.suffices)(key, value) || (key == INDEXED.prefix() && self.sets_marker(value));
             match entry.written.and_then(|written| written.prev_index) {
-                Some(previous) if !is_unverified && !suffices(key, value) => {
-                    partial.push(Partial { key: key.clone(), writes, previous });
+                Some(previous) if (self.is_verified || accumulates) && !suffices => {
+                    partial.push(Partial { key, entry, writes, previous });
                 }
-                _ => drop(histories.insert(key.clone(), writes)),
+                _ => drop(histories.writes.insert(key.clone(), writes)),
             }
         }
         separate.extend(self.follow_shared_transactions(partial, &mut histories).await?);
-        let reads: Vec<_> = separate.into_iter().map(|key| self.read_history(key, current)).collect();
+        let concurrent = separate.len().min(CALLS_IN_FLIGHT);
+        let reads: Vec<_> = separate.into_iter().map(|keyed| self.read_one(keyed, concurrent)).collect();
         let mut reads = futures::stream::iter(reads).buffer_unordered(CALLS_IN_FLIGHT);
-        while let Some((key, history)) = reads.try_next().await? {
-            histories.insert(key, history);
+        while let Some(one) = reads.try_next().await? {
+            histories.writes.extend(one.writes);
+            histories.provenances.extend(one.provenances);
         }
         Ok(histories)
     }
@@ -177,42 +88,63 @@ impl Notary {
     /// Completes the histories of keys that were always written together, such as the unchanged files of a repeated build.
     /// Returns the other keys.
     async fn follow_shared_transactions(
-        &self,
-        mut partial: Vec<Partial>,
-        histories: &mut BTreeMap<String, Vec<Write>>,
-    ) -> Result<Vec<String>, Error> {
+        self,
+        mut partial: Vec<Partial<'a>>,
+        histories: &mut Histories,
+    ) -> Result<Vec<Keyed<'a>>, Error> {
+        let Notary { ledger, allowance, read_options, .. } = self.notary;
         let mut others = Vec::new();
+        let mut give_up = |Partial { key, entry, writes, .. }| {
+            allowance.give_back(writes.iter().skip(1).map(Write::footprint).sum());
+            others.push((key, entry));
+        };
         while !partial.is_empty() {
-            let mut groups = BTreeMap::<LogIndex, Vec<Partial>>::new();
+            let mut groups = BTreeMap::<LogIndex, Vec<Partial<'_>>>::new();
             for history in partial.drain(..) {
                 groups.entry(history.previous).or_default().push(history);
             }
-            let (shared, small): (Vec<_>, Vec<_>) =
-                groups.into_iter().partition(|(_, group)| group.len() >= SHARED_TRANSACTION);
-            others.extend(small.into_iter().flat_map(|(_, group)| group).map(|history| history.key));
-            let read = async |(index, group): (LogIndex, Vec<Partial>)| {
-                self.ledger.transaction(index).await.map(|transaction| (transaction, group))
+            // Each transaction takes a round trip, so a long history of few keys is read in pages.
+            let is_shared = |(index, group): &(LogIndex, Vec<Partial<'_>>)| {
+                let remaining = group[0].writes.last().map_or(0, |write| write.revision.get());
+                group.len() >= SHARED_TRANSACTION
+                    && group.len() as u64 >= remaining
+                    && !self.retractions.covers(*index)
+            };
+            let (shared, small): (Vec<_>, Vec<_>) = groups.into_iter().partition(is_shared);
+            small.into_iter().flat_map(|(_, group)| group).for_each(&mut give_up);
+            let read = |(index, group): (LogIndex, Vec<Partial<'a>>)| async move {
+                let call =
+                    |options| async move { Ok(ledger.attributed_transaction(index, true, options).await?) };
+                let (transaction, attribution) = allowance.call(*read_options, IN_FLIGHT, call).await?;
+                let written =
+                    |it: &OperationRecord| Some((it.key.clone(), (it.value.clone()?, it.prev_index)));
+                let mut values: BTreeMap<_, _> = transaction.operations.iter().filter_map(written).collect();
+                let mut found = Vec::new();
+                for history in group {
+                    let write = values.remove(history.key.as_bytes()).map(|(value, previous)| {
+                        (Write { time: Some(transaction.time), ..write_of_value(&value, true) }, previous)
+                    });
+                    allowance.take(write.as_ref().map_or(0, |(write, _)| write.footprint())).await?;
+                    found.push((history, write));
+                }
+                Ok::<_, Error>((index, Provenance::new(index, &attribution, self.signed_for)?, found))
             };
             let reads: Vec<_> = shared.into_iter().map(read).collect();
             let mut reads = futures::stream::iter(reads).buffer_unordered(IN_FLIGHT);
-            while let Some((transaction, group)) = reads.try_next().await? {
-                let operations: BTreeMap<&[u8], &OperationRecord> =
-                    transaction.operations.iter().map(|operation| (&*operation.key, operation)).collect();
-                for Partial { key, mut writes, .. } in group {
-                    let operation = operations.get(key.as_bytes());
+            while let Some((index, provenance, found)) = reads.try_next().await? {
+                histories.provenances.insert(index, provenance);
+                for (mut history, write) in found {
                     // Only a history proves why a value is missing.
-                    let Some((value, previous)) =
-                        operation.and_then(|it| Some((it.value.as_ref()?, it.prev_index)))
-                    else {
-                        others.push(key);
+                    let Some((write, previous)) = write else {
+                        give_up(history);
                         continue;
                     };
-                    writes.push(Write { time: Some(transaction.time), ..write_of_value(value, true) });
+                    history.writes.push(write);
                     if let Some(previous) = previous {
-                        partial.push(Partial { key, writes, previous });
+                        partial.push(Partial { previous, ..history });
                     } else {
-                        writes.reverse();
-                        histories.insert(key, writes);
+                        history.writes.reverse();
+                        histories.writes.insert(history.key.to_owned(), history.writes);
                     }
                 }
             }
@@ -220,27 +152,87 @@ impl Notary {
         Ok(others)
     }
 
-    /// Reads the author of each transaction, and the authority of its puts that have no mark.
-    pub(super) async fn provenances(
-        &self,
-        transactions: BTreeSet<LogIndex>,
-    ) -> Result<BTreeMap<LogIndex, (Option<String>, Authority)>, Error> {
-        let read = async |index| Ok::<_, Error>((index, self.ledger.provenance(index).await?));
-        let reads: Vec<_> = transactions.into_iter().map(read).collect();
-        futures::stream::iter(reads).buffer_unordered(CALLS_IN_FLIGHT).try_collect().await
-    }
-
-    async fn read_history(&self, key: String, current: &Current) -> Result<(String, Vec<Write>), Error> {
-        let entry = &current.entries[&key];
+    async fn read_one(self, (key, entry): Keyed<'_>, concurrent: usize) -> Result<Histories, Error> {
+        if key == INDEXED.prefix() {
+            return self.read_marker(key, concurrent).await;
+        }
         let newest = entry.written.map_or(Revision::FIRST, |written| written.revision);
-        let history = self.ledger.history(&key).options(self.read_options).page_size(PAGE).all().await?;
-        let read = history.iter().rev().filter(|write| write.revision <= newest);
-        let is_current = |write: &HistoryEntry| write.revision == newest && entry.state == KeyState::Present;
-        let writes: Vec<_> = read.map(|write| write_of_history(write, is_current(write))).collect();
-        if writes.last().is_none_or(|write| write.revision != newest) {
+        let (mut writes, mut provenances) = (Vec::new(), Provenances::new());
+        let mut sieve = Sieve::new(key, self.retractions);
+        let start = || self.notary.ledger.history(key).page_size(PAGE);
+        let (mut history, mut options) = (start(), self.notary.read_options);
+        while let Some(page) = self.next_page(&mut history, options, concurrent).await? {
+            for past in page.iter().filter(|past| past.revision <= newest) {
+                let write =
+                    write_of_history(past, past.revision == newest && entry.state == KeyState::Present);
+                if sieve.keeps(&write) {
+                    let bytes = if writes.is_empty() { 0 } else { write.footprint() };
+                    self.notary.allowance.take(bytes + Provenance::FOOTPRINT).await?;
+                    provenances.extend(self.provenance(key, past)?.map(|it| (past.index, it)));
+                    writes.push(write);
+                }
+            }
+            let last = page.last().filter(|last| last.revision <= newest && last.revision > Revision::FIRST);
+            if let Some(first) = last.and_then(|last| sieve.skips_to(last.index)) {
+                let Some(before) = first.previous() else { break };
+                (history, options) = (start(), options.at(before));
+            }
+        }
+        if writes.first().is_none_or(|write| write.revision != newest) {
             return Err(Error::Internal(format!("the history of {key} ends before the write that was read")));
         }
-        Ok((key, writes))
+        self.notary.allowance.give_back(writes.len() * Provenance::FOOTPRINT);
+        writes.reverse();
+        Ok(Histories { writes: [(key.to_owned(), writes)].into(), provenances })
+    }
+
+    /// Every check depends on this key, and any writer can add to it. Only a write that sets it matters, and that is usually the first.
+    async fn read_marker(self, key: &str, concurrent: usize) -> Result<Histories, Error> {
+        let mut history = self.notary.ledger.history(key).oldest_first().page_size(1);
+        let mut found = None;
+        while found.is_none()
+            && let Some(page) = self.next_page(&mut history, self.notary.read_options, concurrent).await?
+        {
+            found = page.into_iter().filter_map(|past| past.value).find(|value| self.sets_marker(value));
+            history = history.page_size(PAGE);
+        }
+        let writes = found.iter().map(|value| write_of_value(value, true)).collect();
+        Ok(Histories { writes: [(key.to_owned(), writes)].into(), ..Histories::default() })
+    }
+
+    fn sets_marker(self, value: &Value) -> bool {
+        value.mark().is_some_and(|mark| mark.authority() >= Authority::Approve)
+            && !self.retractions.covers(value.index)
+    }
+
+    async fn next_page(
+        self,
+        history: &mut History,
+        options: ReadOptions,
+        concurrent: usize,
+    ) -> Result<Option<Vec<HistoryEntry>>, Error> {
+        let call = |options| {
+            let mut attempt = history.clone().options(options);
+            async move { Ok((attempt.next_page().await?, attempt)) }
+        };
+        let page;
+        (page, *history) = self.notary.allowance.call(options, concurrent, call).await?;
+        Ok(page.map(|page| page.entries))
+    }
+
+    /// The author of a record, or of a put whose authority depends on its transaction. A replica may leave that out.
+    fn provenance(self, key: &str, past: &HistoryEntry) -> Result<Option<Provenance>, Error> {
+        let record = match Slot::parse(key) {
+            Some(Slot::Record(digest)) => Some(digest),
+            _ if past.value.as_ref().is_some_and(|value| value.mark().is_none())
+                && self.signed_for.is_none() =>
+            {
+                None
+            }
+            _ => return Ok(None),
+        };
+        let Some(attribution) = &past.attribution else { return Ok(None) };
+        Ok(Some(Provenance { record, ..Provenance::new(past.index, attribution, self.signed_for)? }))
     }
 }
 

@@ -6,8 +6,7 @@ use quorate_client::{Hash, Query};
 use quorate_verdict::Artifact;
 use quorate_verdict::rule::{Facts, RecordScan};
 
-use super::handle::Notary;
-use super::histories::PAGE;
+use super::handle::{Notary, PAGE};
 use super::lookup::Lookup;
 use crate::error::Error;
 

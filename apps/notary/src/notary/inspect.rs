@@ -2,13 +2,13 @@
 
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
+use std::sync::Arc;
 
 use quorate_client::{Hash, HistoryEntry, Read, Value};
 use quorate_verdict::{Artifact, Record};
 
 use super::authenticate::{Finding, Requirements};
-use super::handle::{Notary, record_in};
-use super::histories::PAGE;
+use super::handle::{Notary, PAGE, record_in};
 use crate::error::Error;
 use crate::source::{Artifacts, Source, blocking, printed_digest};
 
@@ -73,7 +73,17 @@ impl Notary {
         inspection: &Inspection,
     ) -> Result<Vec<(HistoryEntry, Option<Record>)>, Error> {
         let key = &inspection.key;
-        let writes = self.ledger.history(key).options(self.read_options).page_size(PAGE).all().await?;
+        // Builders choose how long the history of an artifact is.
+        let allowance =
+            if inspection.finding.is_some() { self.bounded(&[]).allowance } else { Arc::default() };
+        let mut history = self.ledger.history(key).options(self.read_options).page_size(PAGE);
+        let mut writes = Vec::new();
+        while let Some(page) = history.next_page().await? {
+            allowance
+                .take(page.entries.iter().flat_map(|it| &it.value).map(|it| 2 * it.value.len()).sum())
+                .await?;
+            writes.extend(page.entries);
+        }
         let with_record = |write: HistoryEntry| {
             let record = write.value.as_ref().and_then(|value| Record::read(key, &value.value));
             (write, record)

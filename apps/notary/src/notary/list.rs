@@ -13,9 +13,9 @@ use quorate_client::{
 };
 use quorate_verdict::{Artifact, GatePolicy, Record, Review, Status, Support, Verdict, evaluate};
 
+use super::allowance::Parts;
 use super::authenticate::awaits_acceptance;
 use super::handle::Notary;
-use super::lookup::Lookup;
 use crate::error::Error;
 
 /// The log can only be read forwards, so it is read in windows. They grow up to this many leaves...
@@ -24,6 +24,8 @@ const MAX_WINDOW: u64 = 1_024;
 const BATCH: usize = 500;
 /// The artifacts of a batch are examined with about this many distinct SBOMs at a time.
 const SBOMS_IN_MEMORY: usize = 16;
+/// The most artifacts whose verdicts are kept for later pages.
+const MAX_REPEATED: usize = 100_000;
 
 /// Selects the records for [`Notary::list`]. The default selects all of them, newest first.
 #[derive(Debug, Clone, Default)]
@@ -78,7 +80,12 @@ pub struct Records {
     span: Range<u64>,
     leaves: u64,
     is_restore_pending: bool,
+    /// What is known about the artifacts that have several records, so that the history of each is read once.
+    repeated: BTreeMap<Hash, Present>,
 }
+
+/// The verdict for an artifact, and the transaction of its record if that is the current value.
+type Present = (Verdict, Option<LogIndex>);
 
 impl Notary {
     /// Starts a listing that is proven complete up to the current checkpoint.
@@ -94,7 +101,15 @@ impl Notary {
         }
         let notary = self.for_verdicts().with_read_options(ReadOptions::new());
         let is_restore_pending = awaits_acceptance(ledger.client()).await?;
-        Ok(Records { notary, filter, checkpoint, span, leaves: 16, is_restore_pending })
+        Ok(Records {
+            notary,
+            filter,
+            checkpoint,
+            span,
+            leaves: 16,
+            is_restore_pending,
+            repeated: BTreeMap::new(),
+        })
     }
 }
 
@@ -140,6 +155,7 @@ impl Records {
         for batch in rows.chunks_mut(BATCH) {
             self.add_present(batch).await?;
         }
+        let filter = &self.filter;
         self.span = if filter.oldest_first { start + leaves..end } else { start..first };
         self.leaves = if rows.len() < BATCH { MAX_WINDOW.min(leaves * 2) } else { leaves.div_ceil(2) };
         rows.retain(|row| {
@@ -153,15 +169,44 @@ impl Records {
     }
 
     /// Fills in what the ledger says about these artifacts now.
-    async fn add_present(&self, rows: &mut [ListedRecord]) -> Result<(), Error> {
-        let keys: BTreeSet<_> = rows.iter().filter_map(|row| Hash::from_hex(&row.record.hash).ok()).collect();
+    async fn add_present(&mut self, rows: &mut [ListedRecord]) -> Result<(), Error> {
+        let key_of = |row: &ListedRecord| Hash::from_hex(&row.record.hash).ok();
+        let keys: BTreeSet<_> =
+            rows.iter().filter_map(key_of).filter(|it| !self.repeated.contains_key(it)).collect();
         let artifacts: Vec<_> = keys.into_iter().map(Artifact::from_hash).collect();
-        let mut lookup = Lookup::new(&self.notary).quiet();
-        let mut reviews = lookup.review(&artifacts).await?;
+        let mut present = BTreeMap::new();
+        let mut parts = Parts::new(artifacts.len());
+        while let Some(part) = parts.next_part().filter(|part| !part.is_empty()) {
+            match self.read_present(&artifacts[part.clone()]).await {
+                Err(Error::TooLarge { .. }) if parts.split() => {}
+                Err(Error::TooLarge { .. }) => {
+                    let artifact = &artifacts[part.start];
+                    let read = self.notary.ledger.get(artifact.key(), ReadOptions::new()).await?;
+                    present.insert(artifact.sha256, (Verdict::Invalid, read.value.map(|value| value.index)));
+                }
+                read => present.extend(read?),
+            }
+        }
+        for row in rows {
+            let Some(key) = key_of(row) else { continue };
+            let Some(&(verdict, index)) = present.get(&key).or_else(|| self.repeated.get(&key)) else {
+                continue;
+            };
+            (row.current, row.latest) = (verdict, index == Some(row.index));
+            if (!row.latest || row.revision > Revision::FIRST) && self.repeated.len() < MAX_REPEATED {
+                self.repeated.insert(key, (verdict, index));
+            }
+        }
+        Ok(())
+    }
+
+    async fn read_present(&self, artifacts: &[Artifact]) -> Result<Vec<(Hash, Present)>, Error> {
+        let mut lookup = self.notary.lookup(artifacts).quiet();
+        let mut reviews = lookup.review(artifacts).await?;
         reviews.sort_by(|one, other| one.background.sbom.cmp(&other.background.sbom));
         let by_sbom: Vec<_> =
             reviews.chunk_by(|one, other| one.background.sbom == other.background.sbom).collect();
-        let mut present = BTreeMap::new();
+        let mut present = Vec::new();
         for group in by_sbom.chunks(SBOMS_IN_MEMORY) {
             for profile in lookup.examine(&group.concat()).await? {
                 let mut decision = evaluate(&GatePolicy::default(), &profile, &Support::default());
@@ -169,15 +214,11 @@ impl Records {
                     decision.await_acceptance();
                 }
                 let Review { artifact, own, .. } = &profile.review;
-                present.insert(artifact.key(), (decision.verdict(), own.value_sha256.and(own.decided_at)));
+                present.push((artifact.sha256, (decision.verdict(), own.value_sha256.and(own.decided_at))));
             }
-            lookup.facts.forget_files();
+            lookup.forget_files();
         }
-        for row in rows {
-            let Some((verdict, decided_at)) = present.get(&row.record.hash) else { continue };
-            (row.current, row.latest) = (*verdict, *decided_at == Some(row.index));
-        }
-        Ok(())
+        Ok(present)
     }
 }
 

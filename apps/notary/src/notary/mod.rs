@@ -1,9 +1,12 @@
 //! The operations of a [`Notary`] on a ledger.
 
 mod advisories;
+mod allowance;
 mod attempt;
 mod authenticate;
 mod change;
+mod current;
+mod documents;
 mod exceptions;
 mod files;
 mod handle;
@@ -13,18 +16,22 @@ mod indexing;
 mod inspect;
 mod list;
 mod lookup;
+mod memo;
 mod migrate;
 mod names;
 mod notarize;
 mod people;
+mod provenance;
 mod reapply;
 mod receipts;
 mod replay;
 mod retract;
 mod review;
+mod survey;
 mod write;
 mod writers;
 
+pub use allowance::{Parts, Reservation};
 pub use authenticate::{Authentication, Finding, Requirements, awaits_acceptance};
 pub use files::{fetch_file, store_file};
 pub use handle::Notary;
@@ -34,6 +41,7 @@ pub use list::{Filter, ListedRecord, Records};
 pub use lookup::Lookup;
 pub use migrate::Migration;
 pub use notarize::{Claim, NotarizeOptions};
+pub use provenance::Provenance;
 pub use quorate_verdict::rule::RECORD_RANGES;
 pub use reapply::{Reapplied, Withdrawn};
 pub use receipts::receipt_file;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use quorate_client::files::read_list;
 use quorate_core::hash::{Hash, sha256};
 use quorate_keys::registry::SBOM;
-use quorate_verdict::rule::AdvisoryRange;
+use quorate_verdict::rule::{AdvisoryRange, listing_of};
 use quorate_verdict::{Artifact, Identity, Kind, Record, Status};
 
 use super::advisories::range_of;
@@ -202,15 +202,16 @@ impl Notary {
         for &path in paths {
             let file = path.clone();
             let bytes = blocking("reading the SBOM", move || Ok(read_list(&file)?)).await?;
-            let ParsedSbom { format, components, notices, .. } = parse_sbom(path.display(), &bytes)?;
+            let ParsedSbom { format, components, subject, unnamed, notices, .. } =
+                parse_sbom(path.display(), &bytes)?;
             notices.into_iter().for_each(|notice| artifacts.notify(&*self.observer, notice));
             if components.is_empty() {
                 artifacts.notify(&*self.observer, Notice::EmptySbom(path.clone()));
             }
-            sboms.push((bytes, format, components.len()));
+            sboms.push((bytes, format, components.len(), listing_of(components, subject, unnamed)));
         }
         let mut attributes = Vec::new();
-        for (number, (bytes, format, components)) in (1..).zip(sboms) {
+        for (number, (bytes, format, components, listing)) in (1..).zip(sboms) {
             let file =
                 super::files::store_file(&self.ledger, self.read_options, SBOM.directory(), &bytes).await?;
             let fields = [
@@ -218,6 +219,7 @@ impl Notary {
                 ("size", file.size.to_string()),
                 ("format", format.to_owned()),
                 ("components", components.to_string()),
+                ("listing", listing.to_string()),
             ];
             attributes.extend(fields.map(|(field, value)| (Record::sbom_attribute(number, field), value)));
         }

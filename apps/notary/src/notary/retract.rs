@@ -14,8 +14,11 @@ use quorate_keys::registry::{
 use quorate_verdict::rule::{Content, Origin, Repair, Restore, Retraction, Retractions, Slot, Write};
 use quorate_verdict::{Artifact, Record};
 
+use super::allowance::Parts;
 use super::handle::Notary;
+use super::histories::{Histories, HistoryReader};
 use crate::error::Error;
+use crate::observer::Notice;
 
 /// Keeps a retraction well below the largest value.
 const RANGES_PER_RETRACTION: usize = 10_000;
@@ -155,7 +158,16 @@ impl Notary {
         let retractions = self.retractions().await?;
         let mut repairs = 0;
         for keys in Vec::from_iter(plan.keys.iter().cloned()).chunks(KEYS_PER_READ) {
-            repairs += self.repair(keys, &retractions).await?;
+            let mut parts = Parts::new(keys.len());
+            while let Some(part) = parts.next_part() {
+                match self.bounded(&[]).repair(&keys[part.clone()], &retractions).await {
+                    Err(Error::TooLarge { .. }) if parts.split() => {}
+                    Err(Error::TooLarge { .. }) => {
+                        self.observer.notice(&Notice::NotRepaired(keys[part.start].clone()))
+                    }
+                    writes => repairs += writes?,
+                }
+            }
         }
         Ok(Retracted { index, repairs })
     }
@@ -166,8 +178,8 @@ impl Notary {
         artifact: &Artifact,
         digests: Option<&[String]>,
     ) -> Result<RetractionPlan, Error> {
-        let profiles = self.examine(std::slice::from_ref(artifact)).await?;
-        let documents = || profiles.iter().flat_map(|profile| &profile.documents);
+        let stated = self.stated_documents(std::slice::from_ref(artifact)).await?;
+        let documents = || stated.iter().flatten();
         let digest = |origin: &Origin| match origin {
             Origin::Attached(sha256) | Origin::Attested(sha256) => Some(sha256.clone()),
             Origin::Erased => None,
@@ -231,22 +243,34 @@ impl Notary {
     }
 
     async fn retractions(&self) -> Result<Retractions, Error> {
-        let current = self.read_current(&[RETRACTIONS.prefix().to_owned()], &()).await?;
-        let history = self.read_histories(&current, |_, _| false).await?.pop_first();
+        let history = self.whole_histories(&[RETRACTIONS.prefix().to_owned()]).await?.writes.pop_first();
         Ok(Retractions::new(&history.map(|(_, writes)| writes).unwrap_or_default()))
+    }
+
+    /// Includes the writes that are retracted.
+    async fn whole_histories(&self, keys: &[String]) -> Result<Histories, Error> {
+        let current = self.read_current(keys, &()).await?;
+        let reader = HistoryReader {
+            notary: self,
+            retractions: &Retractions::default(),
+            suffices: &|_, _| false,
+            is_verified: current.checkpoint.is_some(),
+            signed_for: None,
+        };
+        reader.read(&Vec::from_iter(current.entries)).await
     }
 
     /// Returns the number of writes.
     #[expect(clippy::disallowed_methods, reason = "`add_keys` admits only registered keys")]
     async fn repair(&self, keys: &[String], retractions: &Retractions) -> Result<usize, Error> {
-        let current = self.read_current(keys, &()).await?;
-        let mut histories = self.read_histories(&current, |_, _| false).await?;
+        let Histories { writes: mut histories, mut provenances } = self.whole_histories(keys).await?;
         let is_unmarked = |write: &&Write| matches!(write.content, Content::Put { authority: None, .. });
         let unmarked = histories.values().flatten().filter(is_unmarked).map(|write| write.index);
-        let provenances = self.provenances(unmarked.collect()).await?;
+        let unknown = unmarked.filter(|index| !provenances.contains_key(index)).collect();
+        provenances.extend(self.provenances(unknown, None).await?);
         for write in histories.values_mut().flatten() {
             if let Content::Put { authority: authority @ None, .. } = &mut write.content {
-                *authority = Some(provenances[&write.index].1);
+                *authority = Some(provenances[&write.index].unmarked);
             }
         }
         let sealed = self.sealed(histories.keys().cloned()).await?;
@@ -257,6 +281,12 @@ impl Notary {
             let Repair { write, is_sealed } = Repair::new(key, history, retractions);
             let before = transaction.len();
             match write {
+                // The union of an alias entry's values can exceed the limit of one.
+                Some(Restore::Value(value))
+                    if history.iter().all(|it| it.value() != Some(&value)) && value.len() > REPAIR_BYTES =>
+                {
+                    self.observer.notice(&Notice::NotRepaired(key.clone()));
+                }
                 Some(Restore::Value(value)) => {
                     bytes += value.len();
                     transaction = transaction.put_with(key.clone(), value, PutOptions::new().amendment());

@@ -16,6 +16,7 @@ use quorate_client::{
 use quorate_verdict::rule::{AdvisoryRange, Slot};
 use quorate_verdict::{Artifact, Identity, Kind, Status};
 
+use super::allowance::in_parts;
 use super::attempt::{Done, Mode};
 use super::change::{Change, Draft};
 use super::handle::{BATCH, IN_FLIGHT, Notary};
@@ -125,7 +126,11 @@ impl Notary {
             return Err(AdvisoryError::RangeNotTrustable(range.name.clone()).into());
         }
         if change.can_lift() && !change.retrusts() {
-            let judgements = Lookup::new(self).shallow_if(change.is_routine()).judge(artifacts).await?;
+            let is_routine = change.is_routine();
+            let judge = |part| async move {
+                Lookup::new(&self.bounded(part)).shallow_if(is_routine).judge(part).await
+            };
+            let judgements = in_parts(artifacts, judge).await?;
             change.refuse_lifts(artifacts, &judgements)?;
         }
         Ok(())

@@ -117,6 +117,7 @@ pub struct ParsedSbom {
     /// What the SBOM describes. It needs no record, and its key has none: only its aliases count.
     pub subject: Option<Artifact>,
     pub(crate) notices: Vec<Notice>,
+    pub(crate) unnamed: Vec<String>,
     /// The lines, if it is a list of package URLs.
     listed: Vec<String>,
 }
@@ -126,10 +127,17 @@ pub fn parse_sbom(name: impl ToString, bytes: &[u8]) -> Result<ParsedSbom, Error
     let sbom = quorate_verdict::Sbom::parse(bytes)
         .map_err(|source| SourceError::Sbom { name: name.to_string(), source })?;
     let notice = |component| Notice::UnnamedComponent { sbom: name.to_string(), component };
-    let notices = sbom.unnamed.into_iter().map(notice).collect();
+    let notices = sbom.unnamed.iter().cloned().map(notice).collect();
     let subject = Artifact::sbom_subject(&name.to_string());
     let subject = Some(Artifact { aliases: sbom.subject, ..subject }).filter(|it| !it.aliases.is_empty());
-    Ok(ParsedSbom { format: sbom.format, components: sbom.components, subject, notices, listed: sbom.listed })
+    Ok(ParsedSbom {
+        format: sbom.format,
+        components: sbom.components,
+        subject,
+        notices,
+        unnamed: sbom.unnamed,
+        listed: sbom.listed,
+    })
 }
 
 impl Collected {

@@ -43,8 +43,7 @@ pub(crate) struct Approval {
 
 /// Whether the record was written for this manifest of an image, whose layers were verified then.
 pub(crate) fn names_manifest(record: &TrustedRecord, artifact: &Artifact) -> bool {
-    let recorded = record.record.metadata.get(Record::MANIFEST).and_then(|value| value.as_str());
-    recorded.is_some() && recorded == artifact.metadata.get(Record::MANIFEST).map(String::as_str)
+    record.manifest.is_some() && record.manifest.as_ref() == artifact.metadata.get(Record::MANIFEST)
 }
 
 impl ApprovalRule {
@@ -160,7 +159,12 @@ fn parties<'a>(approvals: impl IntoIterator<Item = &'a Approval>) -> Vec<Vec<&'a
         let mut members = Vec::new();
         for (other_names, others) in parties.extract_if(.., |(names, _)| !names.is_disjoint(&own)) {
             names.extend(other_names);
-            members.extend(others);
+            // Moving the first list keeps one party's approvals from being copied for each further one.
+            if members.is_empty() {
+                members = others;
+            } else {
+                members.extend(others);
+            }
         }
         members.push(approval);
         parties.push((names, members));

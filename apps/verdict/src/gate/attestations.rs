@@ -3,6 +3,8 @@
 //! A success counts only from an accepted signer or author. A failure counts from anybody until it is retracted, because it only
 //! refuses, and because any writer could otherwise hide one by damaging the reference that names its keys.
 
+use std::collections::BTreeSet;
+
 use super::decision::{Refusal, Rule};
 use super::policy::{AttestationRule, Components, GatePolicy};
 use super::support::{Attested, Signer, Support};
@@ -34,12 +36,19 @@ impl AttestationRule {
         })
     }
 
+    /// Whether an attestation meets the rule, provided that it is not retracted.
+    pub fn is_met_by(&self, attested: &Attested) -> bool {
+        is_of_type(&attested.predicate.kind, &self.predicate_type)
+            && self.accepts(attested)
+            && self.mismatch(&attested.predicate).is_none()
+    }
+
     /// The refusal if no attestation meets the rule. `documents` are the artifact's own, which excludes retracted ones.
     pub(super) fn missing(&self, name: &str, documents: &[Document], support: &Support) -> Option<Refusal> {
+        let stated: BTreeSet<_> = documents.iter().map(|document| &document.origin).collect();
         let is_candidate = |attested: &&Attested| {
             let origin = Origin::Attested(attested.sha256.to_string());
-            is_of_type(&attested.predicate.kind, &self.predicate_type)
-                && documents.iter().any(|document| document.origin == origin)
+            is_of_type(&attested.predicate.kind, &self.predicate_type) && stated.contains(&origin)
         };
         let candidates: Vec<_> = support.attestations.iter().filter(is_candidate).collect();
         let accepted = candidates.iter().filter(|attested| self.accepts(attested));

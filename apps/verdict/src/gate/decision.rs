@@ -142,6 +142,15 @@ impl Decision {
         self.sort();
     }
 
+    /// Adds the refusal of an artifact about which the ledger holds more than a check may read. Break-glass does not override it,
+    /// because a builder could otherwise hide an untrust behind any amount of data.
+    pub fn refuse_as_too_large(&mut self, reason: impl ToString) {
+        let next = "a notary removes the excess with `quorate retract` (docs/verdicts.md#limits)";
+        let refusal = Refusal::new(Rule::Components, &self.name, reason, next);
+        self.refusals.push(refusal.with_status(Verdict::Invalid));
+        self.sort();
+    }
+
     pub(super) fn sort(&mut self) {
         self.refusals.sort_by_key(|refusal| (Reverse(refusal.outcome), refusal.rule));
     }

@@ -24,6 +24,8 @@ pub struct GatePolicy {
     pub mode: Mode,
     /// How old a proof may be.
     pub max_age: Duration,
+    /// The memory that the facts about one artifact may take, in bytes. An artifact that needs more is refused.
+    pub max_memory: usize,
     /// For an artifact without a record or a signature.
     pub unknown: Action,
     /// For an artifact that is no longer maintained.
@@ -120,6 +122,7 @@ impl Default for GatePolicy {
             log: DEFAULT_LOG.to_owned(),
             mode: Mode::Enforce,
             max_age: Duration::from_secs(300),
+            max_memory: Self::MAX_MEMORY,
             unknown: Action::Refuse,
             unsupported: Action::Refuse,
             components: Components::Check,
@@ -146,6 +149,9 @@ impl Default for ApprovalRule {
 }
 
 impl GatePolicy {
+    /// The default of [`GatePolicy::max_memory`].
+    pub const MAX_MEMORY: usize = 256 << 20;
+
     /// The ledger that the policy names, if any.
     pub fn ledger(&self) -> Option<&str> {
         self.ledger.as_deref()

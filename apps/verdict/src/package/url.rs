@@ -3,6 +3,7 @@
 //! Contract: the digest is the SHA-256 of `quorate package v1\n` and the URL in one spelling, `pkg:type/name@version#subpath`.
 //! Qualifiers are left out: each tool writes others, and a version that is untrusted must be found whichever wrote the SBOM.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
@@ -51,6 +52,17 @@ impl Package {
     /// The keys and the encoded values of the qualifiers of `url`.
     pub(crate) fn qualifiers(url: &str) -> impl Iterator<Item = (&str, &str)> {
         qualifiers::list(url)
+    }
+
+    /// Everything that distinguishes it from another package. Its spelling leaves out the qualifiers.
+    pub(crate) fn fields(&self) -> [Cow<'_, str>; 4] {
+        let qualifiers = Some(&self.qualifiers).filter(|it| **it != Qualifiers::default());
+        let qualifiers = qualifiers.map(|it| format!("{it:?}")).unwrap_or_default();
+        [(&self.path).into(), (&self.version).into(), (&self.subpath).into(), qualifiers.into()]
+    }
+
+    pub(crate) fn text_len(&self) -> usize {
+        self.fields().iter().map(|field| field.len()).sum()
     }
 
     /// A package of no known ecosystem.

@@ -11,9 +11,13 @@ use std::collections::BTreeSet;
 use quorate_core::mark::Authority;
 use serde::{Deserialize, Serialize};
 
+use super::footprint;
 use super::history::{Content, Write, was_last_value};
 use super::retraction::{Fact, Retractions};
 use crate::identity::Identity;
+
+/// An entry that has listed more identities than this is unreadable.
+const MAX_IDENTITIES: usize = 65_536;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Aliases {
@@ -38,7 +42,20 @@ pub(super) struct AliasState {
 
 impl Aliases {
     pub(super) fn read(value: &[u8]) -> Option<Self> {
-        serde_json::from_slice(value).ok()
+        // Counting the strings first keeps a value of many short ones from taking twenty times its length.
+        let quotes = value.iter().filter(|byte| **byte == b'"').take(2 * MAX_IDENTITIES + 1).count();
+        (quotes <= 2 * MAX_IDENTITIES).then(|| serde_json::from_slice(value).ok())?
+    }
+
+    const fn len(&self) -> usize {
+        self.refers_to.len() + self.known_as.len()
+    }
+
+    /// Returns the number of identities that remain.
+    fn deduplicate(&mut self) -> usize {
+        deduplicate(&mut self.refers_to);
+        deduplicate(&mut self.known_as);
+        self.len()
     }
 
     pub(super) fn to_bytes(&self) -> Vec<u8> {
@@ -62,10 +79,18 @@ impl AliasState {
                 all.known_as.extend(added(&previous.known_as, &entry.known_as).filter(is_kept).cloned());
             }
             previous = entry;
+            if all.len() > 2 * MAX_IDENTITIES && all.deduplicate() > MAX_IDENTITIES {
+                break;
+            }
         }
-        deduplicate(&mut all.refers_to);
-        deduplicate(&mut all.known_as);
+        if all.deduplicate() > MAX_IDENTITIES {
+            return Self { aliases: Aliases::default(), is_damaged: true };
+        }
         Self { aliases: all, is_damaged: is_damaged(&retractions.remaining(history)) }
+    }
+
+    pub(super) fn footprint(&self) -> usize {
+        footprint::of_identities(&self.aliases.refers_to) + footprint::of_identities(&self.aliases.known_as)
     }
 }
 
@@ -91,6 +116,8 @@ fn added<'a>(before: &'a [Identity], after: &'a [Identity]) -> impl Iterator<Ite
 pub(super) fn deduplicate(identities: &mut Vec<Identity>) {
     if identities.len() > 1 {
         let mut seen = BTreeSet::new();
-        identities.retain(|identity| seen.insert(identity.clone()));
+        let is_first: Vec<_> = identities.iter().map(|identity| seen.insert(identity)).collect();
+        let mut is_first = is_first.into_iter();
+        identities.retain(|_| is_first.next() == Some(true));
     }
 }

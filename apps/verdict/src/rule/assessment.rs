@@ -76,8 +76,13 @@ impl View {
 }
 
 impl Assessment {
+    /// The assessment of an artifact whose records could not be read.
+    pub fn unread(key: Hash) -> Self {
+        Self::new(key, Verdict::Invalid, None)
+    }
+
     fn new(key: Hash, verdict: Verdict, state: Option<&RecordState>) -> Self {
-        let decided = state.and_then(|state| state.decided.as_ref());
+        let decided = state.and_then(|state| state.decided.as_deref());
         let removal = state.and_then(|state| state.removal);
         let current = decided.filter(|_| removal.is_none());
         let record = current.and_then(|decided| decided.record.as_ref());

@@ -12,11 +12,14 @@ use quorate_keys::registry::ATTESTATION_DOCUMENT;
 use serde::Deserialize;
 
 use super::advisory::AdvisoryRange;
-use super::facts::{Facts, Needs};
+use super::facts::Facts;
+use super::footprint;
 use super::history::Content;
-use super::parsed_file::FileContent;
+use super::needs::{Needs, Statement};
+use super::parsed_file::{Held, subject_of};
 use super::profile::{Components, Contents, Document, Origin, Profile, Step};
 use super::retraction::Fact;
+use super::review::Review;
 use super::slot::Slot;
 use crate::artifact::{Artifact, Kind};
 use crate::identity::Identity;
@@ -35,12 +38,21 @@ struct Reference {
 struct Examination<'a> {
     facts: &'a Facts,
     needs: Needs,
-    /// Artifacts often share an SBOM, whose components are then reviewed once.
-    contents: BTreeMap<StoredFile, Contents>,
-    /// By the SHA-256 of an SBOM: the name and identities of each component, until their documents are needed.
-    listed: BTreeMap<String, Vec<(&'a str, Vec<Identity>)>>,
-    /// By the SHA-256 of an SBOM: the documents of its components.
-    children: BTreeMap<String, Rc<[Child]>>,
+    /// Whether the files are read, and not only named.
+    reads_files: bool,
+    /// By listing. Artifacts often share an SBOM, and SBOMs often repeat each other.
+    sboms: BTreeMap<Hash, Arc<Components>>,
+    /// By position in the listings.
+    components: BTreeMap<usize, Component>,
+    /// The documents of the components in a listing. The origin is that of the SBOM, if it has an exception of its own.
+    children: BTreeMap<(Hash, Option<Origin>), Rc<[Child]>>,
+}
+
+struct Component {
+    /// `None` if more must be read.
+    review: Option<Arc<Review>>,
+    /// Empty once it is known that they have no documents.
+    identities: Vec<Identity>,
 }
 
 /// A document of a component.
@@ -57,6 +69,8 @@ struct Child {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct DocumentId {
     origin: Origin,
+    /// One record may claim another listing for an SBOM than it has.
+    listing: Option<Hash>,
     /// A document that is lost under one key may be intact under another.
     lost_key: Option<String>,
     exempt: Option<Hash>,
@@ -65,15 +79,25 @@ struct DocumentId {
 impl DocumentId {
     fn new(document: &Document, exempt: Option<Hash>) -> Self {
         let lost_key = matches!(document.contents, Contents::Lost(_)).then(|| document.key.clone());
-        Self { origin: document.origin.clone(), lost_key, exempt }
+        Self { origin: document.origin.clone(), listing: document.listing(), lost_key, exempt }
     }
 }
 
 impl Facts {
     /// Like [`Facts::review`], with all SBOMs and attestations.
     pub fn examine(&self, artifacts: &[Artifact]) -> Result<Vec<Profile>, Needs> {
-        let (contents, listed, children) = Default::default();
-        let mut examination = Examination { facts: self, needs: self.needs(), contents, listed, children };
+        self.profiles(artifacts, true)
+    }
+
+    /// The documents that are stated for each artifact itself. Their files are not needed, and count as lost.
+    pub fn stated_documents(&self, artifacts: &[Artifact]) -> Result<Vec<Vec<Document>>, Needs> {
+        Ok(self.profiles(artifacts, false)?.into_iter().map(|profile| profile.documents).collect())
+    }
+
+    fn profiles(&self, artifacts: &[Artifact], reads_files: bool) -> Result<Vec<Profile>, Needs> {
+        let (sboms, components, children) = Default::default();
+        let needs = self.needs();
+        let mut examination = Examination { facts: self, needs, reads_files, sboms, components, children };
         let profiles = artifacts.iter().filter_map(|artifact| examination.profile(artifact)).collect();
         self.finish(examination.needs, profiles)
     }
@@ -81,6 +105,9 @@ impl Facts {
 
 impl Examination<'_> {
     fn profile(&mut self, artifact: &Artifact) -> Option<Profile> {
+        if self.needs.is_too_large() {
+            return None;
+        }
         let facts = self.facts;
         let mut search = facts.search(artifact, &mut self.needs);
         let identities = search.identities(artifact);
@@ -97,9 +124,12 @@ impl Examination<'_> {
             self.apply_exceptions(&exempt, &mut document.contents);
         }
         documents.sort_by_key(|document| document.index);
+        self.needs
+            .room
+            .take(footprint::of_identities(&identities) + documents.iter().map(footprint_of).sum::<usize>());
         let nested = self.nested(&documents, &exempt);
 
-        let review = self.needs.keys.is_empty().then(|| facts.view.review(artifact, &search))?;
+        let review = facts.review_of(artifact, &search, &mut self.needs)?;
         let unhashed = other_digests.and_then(|digests| digests.clone().err());
         let is_indexed = facts.is_indexed().ok()?;
         let mut profile = Profile { review, identities, documents, nested, is_indexed, unhashed };
@@ -111,10 +141,17 @@ impl Examination<'_> {
     fn nested(&mut self, own: &[Document], exempt: &[Hash]) -> Vec<Document> {
         let mut seen: BTreeSet<_> = own.iter().map(|document| DocumentId::new(document, None)).collect();
         let mut nested: Vec<Document> = Vec::new();
+        let mut has_own_exception = vec![false; own.len()];
+        let mut followed = BTreeSet::new();
         let mut position = 0;
         while let Some(parent) = own.get(position).or_else(|| nested.get(position - own.len())) {
+            let origin = has_own_exception[position].then(|| parent.origin.clone());
             position += 1;
-            let (children, index, path) = (self.children(parent), parent.index, parent.path.clone());
+            let Some(listing) = parent.listing().filter(|it| followed.insert((*it, origin.clone()))) else {
+                continue;
+            };
+            let (index, path) = (parent.index, parent.path.clone());
+            let children = self.children(listing, origin);
             for Child { component, digest, has_exception, document } in children.iter() {
                 let own_exception = has_exception.then_some(*digest);
                 if seen.contains(&DocumentId::new(document, None))
@@ -133,27 +170,31 @@ impl Examination<'_> {
                     document.contents = Contents::Lost(format!("is nested more than {MAX_DEPTH} SBOMs deep"));
                 }
                 self.apply_exceptions(&[exempt, own_exception.as_slice()].concat(), &mut document.contents);
+                if !self.needs.room.take(footprint_of(&document)) {
+                    return nested;
+                }
+                has_own_exception.push(*has_exception);
                 nested.push(document);
             }
         }
         nested
     }
 
-    fn children(&mut self, parent: &Document) -> Rc<[Child]> {
-        let (Contents::Sbom(_), Origin::Attached(sha256) | Origin::Attested(sha256)) =
-            (&parent.contents, &parent.origin)
-        else {
-            return Rc::default();
-        };
-        if let Some(known) = self.children.get(sha256) {
+    /// `origin` is that of the SBOM, if it has an exception of its own.
+    fn children(&mut self, listing: Hash, origin: Option<Origin>) -> Rc<[Child]> {
+        if let Some(known) = self.children.get(&(listing, origin.clone())) {
             return Rc::clone(known);
         }
+        let listings = &self.facts.files.listings;
         let mut seen = BTreeSet::new();
         let mut children = Vec::new();
-        for (component, identities) in self.listed.remove(sha256).unwrap_or_default() {
-            for document in self.documents(&identities, BTreeSet::new()) {
-                // An SBOM of a directory usually lists the files to which it is attached.
-                let is_parent = document.origin == parent.origin && document.problem().is_none();
+        for position in &listings.listings[&listing].components {
+            let (identities, documents) = self.documents_of_component(*position);
+            for document in documents {
+                // An SBOM of a directory usually lists the files to which it is attached. A repetition adds nothing, unless it lacks an
+                // exception.
+                let is_parent = document.listing() == Some(listing)
+                    && origin.as_ref().is_none_or(|it| *it == document.origin);
                 let stated_under = document.key.split('/').find_map(|part| Hash::from_hex(part).ok());
                 let is_own = |digest: &Hash| identities.iter().any(|it| it.key() == Some(*digest));
                 let digest =
@@ -165,11 +206,25 @@ impl Examination<'_> {
                 };
                 let has_exception = self.apply_exceptions(&[digest], &mut document.contents.clone());
                 if seen.insert(DocumentId::new(&document, has_exception.then_some(digest))) {
-                    children.push(Child { component: component.to_owned(), digest, has_exception, document });
+                    let component = listings.components[*position].name.clone();
+                    self.needs.room.take(footprint_of(&document) + component.len());
+                    children.push(Child { component, digest, has_exception, document });
                 }
             }
         }
-        Rc::clone(self.children.entry(sha256.clone()).or_insert(children.into()))
+        Rc::clone(self.children.entry((listing, origin)).or_insert(children.into()))
+    }
+
+    /// The identities of the component at a position in the listings, and their documents.
+    fn documents_of_component(&mut self, position: usize) -> (Vec<Identity>, Vec<Document>) {
+        let component = self.components.get_mut(&position).filter(|_| !self.needs.is_too_large());
+        let identities = component.map(|it| std::mem::take(&mut it.identities)).unwrap_or_default();
+        let documents = self.documents(&identities, BTreeSet::new());
+        self.needs.room.take(documents.len() * footprint::STEP);
+        if let Some(component) = self.components.get_mut(&position).filter(|_| !documents.is_empty()) {
+            component.identities.clone_from(&identities);
+        }
+        (identities, documents)
     }
 
     /// Names the authors of the documents that count against the artifact, and of those that lead to them.
@@ -194,17 +249,17 @@ impl Examination<'_> {
     fn apply_exceptions(&mut self, exempt: &[Hash], contents: &mut Contents) -> bool {
         let Contents::Sbom(shared) = contents else { return false };
         let mut own = None;
-        for (position, review) in
-            shared.reviews.iter().enumerate().filter(|(_, it)| !it.advisories.is_empty())
-        {
-            let search = self.facts.search_with(&review.artifact, exempt, &mut self.needs);
+        for &position in &shared.covered {
+            let component = &shared.reviews[position].artifact;
+            let search = self.facts.search_with(component, exempt, &mut self.needs);
             if search.cover.matches.iter().any(|it| it.exception.is_some()) {
-                own.get_or_insert_with(|| shared.reviews.clone())[position] =
-                    self.facts.view.review(&review.artifact, &search);
+                let review = self.facts.view.review(component, &search);
+                self.needs.room.take(review.footprint());
+                own.get_or_insert_with(|| shared.reviews.clone())[position] = Arc::new(review);
             }
         }
         let Some(reviews) = own else { return false };
-        *shared = Arc::new(Components { reviews, unnamed: shared.unnamed.clone() });
+        *shared = self.sbom(shared.listing, reviews);
         true
     }
 
@@ -249,9 +304,10 @@ impl Examination<'_> {
         };
         let mut seen = BTreeSet::new();
         for (file, index) in record.sboms.iter().filter(|(file, _)| seen.insert(file)) {
-            let origin = Origin::Attached(file.sha256.clone());
-            documents
-                .extend(self.contents(file).map(|it| Document::new(origin, key.to_string(), *index, it)));
+            let (origin, subject) = (Origin::Attached(file.sha256.clone()), key.to_string());
+            let statement = Statement { subject, index: *index, listing: record.listings[&file.sha256] };
+            let contents = self.contents(file, &statement);
+            documents.extend(contents.map(|it| Document::new(origin, statement.subject, *index, it)));
         }
         documents
     }
@@ -263,14 +319,14 @@ impl Examination<'_> {
         };
         let document = |sha256: &Hash| {
             let key = format!("{}{sha256}", Facts::attestation_prefix(subject));
-            let (index, contents) = self.attestation(&key, sha256.to_string())?;
+            let (index, contents) = self.attestation(subject, &key, sha256.to_string())?;
             Some(Document::new(Origin::Attested(sha256.to_string()), key, index, contents))
         };
         listed.iter().filter_map(document).collect()
     }
 
     /// Returns `None` if the attestation is retracted, or if more must be read.
-    fn attestation(&mut self, key: &str, sha256: String) -> Option<(LogIndex, Contents)> {
+    fn attestation(&mut self, subject: &str, key: &str, sha256: String) -> Option<(LogIndex, Contents)> {
         let Some((history, retractions)) =
             self.facts.references.get(key).zip(self.facts.retractions.as_ref())
         else {
@@ -290,7 +346,12 @@ impl Examination<'_> {
         };
         let contents = match reference {
             Ok(Reference { size }) => {
-                self.contents(&StoredFile { prefix: ATTESTATION_DOCUMENT.directory(), sha256, size })?
+                // An attestation may be signed, so nobody's claim stands in for it.
+                let statement = Statement { subject: subject.to_owned(), index: first.index, listing: None };
+                self.contents(
+                    &StoredFile { prefix: ATTESTATION_DOCUMENT.directory(), sha256, size },
+                    &statement,
+                )?
             }
             Err(problem) => Contents::Lost(problem.to_owned()),
         };
@@ -298,35 +359,86 @@ impl Examination<'_> {
     }
 
     /// Returns `None` if the file must be read first.
-    fn contents(&mut self, file: &StoredFile) -> Option<Contents> {
-        if let Some(known) = self.contents.get(file) {
-            return Some(known.clone());
+    fn contents(&mut self, file: &StoredFile, statement: &Statement) -> Option<Contents> {
+        if !self.reads_files {
+            return Some(Contents::Lost("was not read".to_owned()));
         }
-        let facts = self.facts;
-        let Some(content) = facts.files.get(file) else {
-            self.needs.files.insert(file.clone());
+        if file.size > StoredFile::MAX_CHECKED_SIZE {
+            return Some(Contents::Lost(format!(
+                "is larger than {} MiB",
+                StoredFile::MAX_CHECKED_SIZE >> 20
+            )));
+        }
+        let files = &self.facts.files;
+        let presumed = files.presumed(file, statement);
+        let Some(held) = files.read.get(file).or(presumed.as_ref()) else {
+            self.needs.room.take(if self.needs.files.contains_key(file) {
+                footprint::STEP
+            } else {
+                footprint::ITEM
+            });
+            self.needs.add_file(file, statement.clone());
             return None;
         };
-        let contents = match content {
-            FileContent::Sbom { components, unnamed } => {
-                let mut reviews = Vec::new();
-                let mut listed = Vec::new();
-                for component in components {
-                    let mut search = facts.search(component, &mut self.needs);
-                    reviews.extend(self.needs.keys.is_empty().then(|| facts.view.review(component, &search)));
-                    // The subject is another name of the artifact, and not a part of it.
-                    if !component.is_sbom_subject() {
-                        listed.push((component.name.as_str(), search.identities(component)));
-                    }
-                }
-                self.listed.insert(file.sha256.clone(), listed);
-                Contents::Sbom(Arc::new(Components { reviews, unnamed: unnamed.clone() }))
-            }
-            FileContent::Other(predicate) => Contents::Other(predicate.clone()),
-            FileContent::Unparsable(problem) => Contents::Unparsable(problem.clone()),
-            FileContent::Changed => Contents::Lost("was changed or deleted".to_owned()),
-        };
-        self.contents.insert(file.clone(), contents.clone());
-        Some(contents)
+        Some(match held {
+            Held::Sbom(listing) => Contents::Sbom(self.components_of(file, *listing)),
+            Held::Other(predicate) => Contents::Other(predicate.clone()),
+            Held::Unparsable(problem) => Contents::Unparsable(problem.clone()),
+            Held::Lost(problem) => Contents::Lost(problem.clone()),
+        })
     }
+
+    fn components_of(&mut self, file: &StoredFile, listing: Hash) -> Arc<Components> {
+        if !self.sboms.contains_key(&listing) {
+            let positions = &self.facts.files.listings.listings[&listing].components;
+            let reviews = positions.iter().filter_map(|position| self.review_of(*position)).collect();
+            let sbom = self.sbom(listing, reviews);
+            self.sboms.insert(listing, sbom);
+        }
+        let shared = Arc::clone(&self.sboms[&listing]);
+        // Only a subject that is withdrawn is ever shown, so only that needs the name of this very SBOM.
+        let is_shown = |it: &&Arc<Review>| {
+            it.artifact.is_sbom_subject() && (it.withdrawal.is_some() || !it.advisories.is_empty())
+        };
+        let Some(subject) = shared.reviews.last().filter(is_shown) else { return shared };
+        let mut subject = Review::clone(subject);
+        subject.artifact.name = subject_of(&file.sha256).name;
+        let others = shared.reviews[..shared.reviews.len() - 1].iter().cloned();
+        self.sbom(listing, others.chain([Arc::new(subject)]).collect())
+    }
+
+    fn sbom(&mut self, listing: Hash, reviews: Vec<Arc<Review>>) -> Arc<Components> {
+        let unnamed = self.facts.files.listings.listings[&listing].unnamed.clone();
+        self.needs.room.take(8 * reviews.len() + unnamed.iter().map(String::len).sum::<usize>());
+        let covered = (0..reviews.len()).filter(|it| !reviews[*it].advisories.is_empty()).collect();
+        Arc::new(Components { reviews, unnamed, listing, covered })
+    }
+
+    /// The review of the component at a position in the listings; `None` if more must be read.
+    fn review_of(&mut self, position: usize) -> Option<Arc<Review>> {
+        let (facts, needs) = (self.facts, &mut self.needs);
+        if needs.is_too_large() {
+            return None;
+        }
+        let examined = self.components.entry(position).or_insert_with(|| {
+            let component = &facts.files.listings.components[position];
+            let mut search = facts.search(component, needs);
+            // The subject is another name of the artifact, and not a part of it.
+            let identities =
+                if component.is_sbom_subject() { Vec::new() } else { search.identities(component) };
+            needs.room.take(footprint::of_identities(&identities));
+            Component { review: facts.review_of(component, &search, needs).map(Arc::new), identities }
+        });
+        examined.review.clone()
+    }
+}
+
+fn footprint_of(document: &Document) -> usize {
+    let path: usize = document.path.iter().map(|step| 128 + step.component.len()).sum();
+    let text = match &document.contents {
+        Contents::Sbom(_) => 0,
+        Contents::Other(predicate) => footprint::of_predicate(predicate),
+        Contents::Unparsable(problem) | Contents::Lost(problem) => problem.len(),
+    };
+    footprint::ITEM + path + text
 }

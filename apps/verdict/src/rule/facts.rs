@@ -1,6 +1,7 @@
 //! Collects verified reads until they determine a verdict. It asks for what it lacks, and never concludes from less.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use quorate_core::hash::Hash;
 use quorate_core::mark::Authority;
@@ -9,11 +10,14 @@ use quorate_keys::registry::{ATTESTATION, INDEXED, MIGRATED_AND_SEALED, RETRACTI
 
 use super::advisory::{Exception, StatedRange};
 use super::aliases::Aliases;
+use super::files::Files;
+use super::footprint;
 use super::history::{Content, Write};
 use super::index::Index;
 use super::judge::{Judgement, Search};
 use super::names::{Names, Selected};
-use super::parsed_file::{FileContent, ParsedFile};
+use super::needs::{Needs, Room};
+use super::parsed_file::{Held, ParsedFile};
 use super::ranges::Ranges;
 use super::retraction::Retractions;
 use super::review::Review;
@@ -27,7 +31,7 @@ use crate::verdict::Verdict;
 #[derive(Debug, Default)]
 pub struct Facts {
     pub(super) view: View,
-    pub(super) retractions: Option<Retractions>,
+    pub(super) retractions: Option<Arc<Retractions>>,
     /// Histories cannot be interpreted until the retractions, and the authority of their puts, are known.
     waiting: BTreeMap<String, Vec<Write>>,
     /// The transactions that those histories wait for.
@@ -40,40 +44,39 @@ pub struct Facts {
     pub(super) attestations: BTreeMap<String, Vec<Hash>>,
     /// The histories of the keys of that index.
     pub(super) references: BTreeMap<String, Vec<Write>>,
-    pub(super) files: BTreeMap<StoredFile, FileContent>,
+    pub(super) files: Files,
     /// The digests of files under other algorithms than SHA-256, in hex, or why they are not known.
     pub(super) other_digests: BTreeMap<Hash, Result<Vec<String>, String>>,
-}
-
-/// The reads that a verdict still needs. A caller makes all of them, and then asks again.
-#[derive(Debug, Default)]
-#[must_use]
-#[non_exhaustive]
-pub struct Needs {
-    /// Keys whose history is needed: see [`Facts::add_history`].
-    pub keys: BTreeSet<String>,
-    /// Digests in hex whose attestations must be listed: see [`Facts::add_attestations`].
-    pub subjects: BTreeSet<String>,
-    /// Files that must be read: see [`Facts::add_file`].
-    pub files: BTreeSet<StoredFile>,
-    /// Transactions whose metadata must be read: see [`Facts::add_transaction`].
-    pub transactions: BTreeSet<LogIndex>,
-}
-
-impl Needs {
-    pub(super) fn is_empty(&self) -> bool {
-        self.keys.is_empty()
-            && self.subjects.is_empty()
-            && self.files.is_empty()
-            && self.transactions.is_empty()
-    }
+    /// The memory that everything but the files takes.
+    footprint: usize,
+    limit: Option<usize>,
 }
 
 impl Facts {
-    /// Adds all writes of a key, oldest first. The list is empty if the key was never written.
+    /// An estimate of the memory that the facts take, in bytes.
+    pub const fn footprint(&self) -> usize {
+        self.footprint + self.files.footprint()
+    }
+
+    /// Makes a conclusion [fail](Needs::is_too_large) if it and the facts together would take more memory than this.
+    pub const fn set_limit(&mut self, bytes: Option<usize>) {
+        self.limit = bytes;
+    }
+
+    /// The retractions, once their history has been added.
+    pub fn retractions(&self) -> Option<Arc<Retractions>> {
+        self.retractions.clone()
+    }
+
+    /// The newest write of a key in the index of attestations, if its history has been added.
+    pub fn reference(&self, key: &str) -> Option<&Write> {
+        self.references.get(key)?.last()
+    }
+
+    /// Adds all writes of a key, or those that a [`Sieve`](super::Sieve) keeps, oldest first. The list is empty if the key was never written.
     pub fn add_history(&mut self, key: &str, history: Vec<Write>) {
         if key == RETRACTIONS.prefix() {
-            self.retractions = Some(Retractions::new(&history));
+            self.retractions = Some(Arc::new(Retractions::new(&history)));
             self.interpret_waiting();
         } else {
             self.interpret(key.to_owned(), history);
@@ -82,31 +85,49 @@ impl Facts {
 
     /// Adds what the verified metadata of a transaction says: see [`Authority::of_unmarked`].
     pub fn add_transaction(&mut self, index: LogIndex, author: Option<String>, unmarked: Authority) {
-        self.transactions.insert(index, (author, unmarked));
+        if self.transactions.insert(index, (author, unmarked)).is_none() {
+            self.footprint += footprint::KEY;
+        }
         if self.awaited.remove(&index) && self.awaited.is_empty() {
             self.interpret_waiting();
         }
     }
 
     fn interpret_waiting(&mut self) {
-        std::mem::take(&mut self.waiting).into_iter().for_each(|(key, history)| self.interpret(key, history));
+        for (key, history) in std::mem::take(&mut self.waiting) {
+            self.footprint -= footprint::of_history(&history);
+            self.interpret(key, history);
+        }
     }
 
     fn interpret(&mut self, key: String, mut history: Vec<Write>) {
         let slot = Slot::parse(&key);
         let is_resolved = slot.is_none_or(|slot| self.resolve(slot, &key, &mut history));
         let Some(retractions) = self.retractions.as_ref().filter(|_| is_resolved) else {
+            self.footprint += footprint::of_history(&history);
             self.waiting.insert(key, history);
             return;
         };
+        self.footprint += footprint::KEY;
         match slot {
             Some(slot) => {
                 self.view.insert_history(slot, &history, retractions);
                 self.index.complete(slot, &mut self.view);
+                self.footprint += self.view.footprint_of(slot);
             }
-            None if Ranges::owns(&key) => self.ranges.insert(key, &history, retractions),
+            None if Ranges::owns(&key) => {
+                self.footprint +=
+                    history.iter().filter_map(Write::value).map(|it| footprint::of_parsed(it)).sum::<usize>();
+                // Nothing is concluded beyond the limit, and parsing could take many times that.
+                if self.limit.is_none_or(|limit| self.footprint() < limit) {
+                    self.ranges.insert(key, &history, retractions);
+                }
+            }
             None if Index::owns(&key) => self.index.insert(key, &history, retractions),
-            None => drop(self.references.insert(key, history)),
+            None => {
+                self.footprint += footprint::of_history(&history);
+                self.references.insert(key, history);
+            }
         }
     }
 
@@ -175,17 +196,42 @@ impl Facts {
             let hex = str::from_utf8(key.as_ref()).ok()?.strip_prefix(&prefix)?;
             Hash::from_hex(hex).ok().filter(|digest| digest.to_string() == hex)
         };
-        self.attestations.insert(subject.to_owned(), keys.into_iter().filter_map(digest).collect());
+        let listed: Vec<_> = keys.into_iter().filter_map(digest).collect();
+        self.footprint += footprint::KEY * (1 + listed.len());
+        self.attestations.insert(subject.to_owned(), listed);
     }
 
     /// Adds a file.
-    pub fn add_file(&mut self, ParsedFile { file, content }: ParsedFile) {
-        self.files.insert(file, content);
+    pub fn add_file(&mut self, file: ParsedFile) {
+        self.files.insert(file);
+    }
+
+    /// Whether an SBOM with this [listing](super::listing_of) has been added.
+    pub fn has_listing(&self, listing: &Hash) -> bool {
+        self.files.listings.listings.contains_key(listing)
+    }
+
+    /// Adds an intact SBOM that the caller has parsed before, if another with the same listing has been added.
+    pub fn add_known_sbom(&mut self, file: StoredFile, listing: Hash) {
+        if self.has_listing(&listing) {
+            self.files.insert(ParsedFile { file, content: Held::Sbom(listing), listed: None });
+        }
+    }
+
+    /// Adds that all parts of a file are present, and that none was written after `since`. If a later record claims a listing for the
+    /// file, and an SBOM with that listing has been added, the file is then not needed for that record.
+    pub fn add_unchanged(&mut self, file: StoredFile, since: LogIndex) {
+        self.files.insert_unchanged(file, since);
     }
 
     /// Frees the memory of the files. They are asked for again if they are needed.
     pub fn forget_files(&mut self) {
-        self.files.clear();
+        self.files = Files::default();
+    }
+
+    /// Frees the memory of the ranges, decisions and exceptions. They are asked for again if they are needed.
+    pub fn forget_ranges(&mut self) {
+        self.ranges = Ranges::default();
     }
 
     /// Adds the digests of a file under other algorithms, in hex, so that attestations about those count too. An error says
@@ -266,7 +312,8 @@ impl Facts {
 
     /// What every conclusion needs.
     pub(super) fn needs(&self) -> Needs {
-        let mut needs = Needs { transactions: self.awaited.clone(), ..Needs::default() };
+        let room = Room(self.limit.map(|limit| limit.saturating_sub(self.footprint())));
+        let mut needs = Needs { transactions: self.awaited.clone(), room, ..Needs::default() };
         if self.retractions.is_none() {
             needs.keys.insert(RETRACTIONS.prefix().to_owned());
         }
@@ -293,17 +340,34 @@ impl Facts {
 
     /// `exempt` has the digests whose exceptions apply.
     pub(super) fn search_with(&self, artifact: &Artifact, exempt: &[Hash], needs: &mut Needs) -> Search<'_> {
-        let mut search = self.view.search(artifact);
-        needs.keys.extend(search.missing.iter().map(Slot::to_string));
-        search.add_cover(self.ranges.cover(&search.packages(artifact), exempt, &mut needs.keys));
+        let max_steps = needs.room.0.map_or(usize::MAX, |left| left.div_ceil(footprint::STEP));
+        let mut search = self.view.search_within(artifact, max_steps);
+        if needs.room.take(search.steps.saturating_mul(footprint::STEP)) {
+            let before = needs.keys.len();
+            needs.keys.extend(search.missing.iter().map(Slot::to_string));
+            search.add_cover(self.ranges.cover(&search.packages(artifact), exempt, needs));
+            needs.room.take((needs.keys.len() - before) * footprint::KEY);
+        }
         search
+    }
+
+    /// Returns `None` if more must be read.
+    pub(super) fn review_of(
+        &self,
+        artifact: &Artifact,
+        search: &Search<'_>,
+        needs: &mut Needs,
+    ) -> Option<Review> {
+        let review = needs.has_no_keys().then(|| self.view.review(artifact, search))?;
+        needs.room.take(review.footprint());
+        Some(review)
     }
 
     /// The result is incomplete if any key is needed.
     fn reviews(&self, artifacts: &[Artifact], needs: &mut Needs) -> Vec<Review> {
         let review = |artifact| {
             let search = self.search(artifact, needs);
-            needs.keys.is_empty().then(|| self.view.review(artifact, &search))
+            self.review_of(artifact, &search, needs)
         };
         artifacts.iter().filter_map(review).collect()
     }

@@ -3,7 +3,8 @@
 use quorate_core::position::{LogIndex, Micros};
 
 use super::advisory::{AdvisoryRange, Decision, Lifts};
-use super::facts::{Facts, Needs};
+use super::facts::Facts;
+use super::needs::Needs;
 use super::ranges::AdvisoryFacts;
 use crate::package::PackageRange;
 use crate::record::Status;

@@ -58,6 +58,11 @@ impl Write {
         }
     }
 
+    /// An estimate of the memory that it takes, in bytes.
+    pub fn footprint(&self) -> usize {
+        128 + self.value().map_or(0, Bytes::len)
+    }
+
     /// Whether it is a put with at least this authority.
     pub(super) fn has(&self, needed: Authority) -> bool {
         matches!(self.content, Content::Put { authority: Some(own), .. } if own >= needed)

@@ -72,8 +72,18 @@ impl View {
         self.search(artifact).records
     }
 
+    /// The number of stored aliases that a judgement of the artifact follows.
+    pub fn reach(&self, artifact: &Artifact) -> usize {
+        self.search(artifact).steps
+    }
+
     pub(super) fn search(&self, artifact: &Artifact) -> Search<'_> {
-        let mut search = Search::new(self, artifact.sha256);
+        self.search_within(artifact, usize::MAX)
+    }
+
+    /// The judgement is incomplete if the search has taken `max_steps` or more.
+    pub(super) fn search_within(&self, artifact: &Artifact, max_steps: usize) -> Search<'_> {
+        let mut search = Search { max_steps, ..Search::new(self, artifact.sha256) };
         search.own_record();
         let subjects = search.subjects(artifact);
         let mut identities: BTreeSet<&Identity> = artifact.aliases.iter().collect();
@@ -111,6 +121,9 @@ pub(super) struct Search<'a> {
     /// Whether the withdrawal comes from `cover`.
     pub(super) is_covered: bool,
     pub(super) judgement: Judgement,
+    /// The number of stored aliases that were followed.
+    pub(super) steps: usize,
+    max_steps: usize,
 }
 
 impl<'a> Search<'a> {
@@ -127,7 +140,16 @@ impl<'a> Search<'a> {
             cover: Cover::default(),
             is_covered: false,
             judgement,
+            steps: 0,
+            max_steps: usize::MAX,
         }
+    }
+
+    /// Passes on stored aliases, unless the search has taken too many steps.
+    fn follow(&mut self, aliases: Option<&'a Vec<Identity>>) -> &'a [Identity] {
+        let aliases = aliases.map_or(&[][..], Vec::as_slice);
+        self.steps += aliases.len();
+        if self.steps < self.max_steps { aliases } else { &[] }
     }
 
     /// The identities of the artifact itself, as opposed to other spellings and other images of its index.
@@ -189,17 +211,21 @@ impl<'a> Search<'a> {
                 subjects.extend(Some(alias).filter(|alias| alias.is_digest()).cloned());
             }
         }
-        let digests = subjects.iter().filter(|subject| subject.is_digest());
-        let referred: Vec<&Identity> =
-            digests.filter_map(|digest| self.aliases(digest)).flat_map(|entry| &entry.refers_to).collect();
-        subjects.extend(referred.into_iter().cloned());
+        for digest in subjects.clone().iter().filter(|subject| subject.is_digest()) {
+            subjects.extend_from_slice(self.referrals(digest));
+        }
         subjects
+    }
+
+    fn referrals(&mut self, identity: &Identity) -> &'a [Identity] {
+        let entry = self.aliases(identity);
+        self.follow(entry.map(|entry| &entry.refers_to))
     }
 
     fn stored_aliases(&mut self, subject: &Identity) -> impl Iterator<Item = &'a Identity> + use<'a> {
         let links = subject.key().and_then(|key| self.record(key)).map(|record| &record.links);
         let entry = if subject.is_digest() { self.aliases(subject) } else { None };
-        links.into_iter().chain(entry.map(|entry| &entry.known_as)).flatten()
+        self.follow(links).iter().chain(self.follow(entry.map(|entry| &entry.known_as)))
     }
 
     /// Checks the record of an identity, and the records of its other spellings.
@@ -208,7 +234,7 @@ impl<'a> Search<'a> {
         if let Identity::Package(package) = identity {
             self.packages.push(package.clone());
         }
-        for other in self.aliases(identity).into_iter().flat_map(|entry| &entry.refers_to) {
+        for other in self.referrals(identity) {
             let applies = match (identity, other) {
                 (Identity::Package(package), Identity::Package(other)) => package.matches(other),
                 // These are other images of the same index, unless they are subjects already.

@@ -13,9 +13,10 @@ use quorate_core::seal::is_amendment;
 use quorate_keys::registry::{ATTESTATION, ATTESTATION_DOCUMENT, RETRACTIONS, SBOM};
 
 use super::aliases::{Aliases, deduplicate};
-use super::facts::{Facts, Needs};
+use super::facts::Facts;
 use super::history::{Content, Write};
 use super::lost_ranges::{LostRanges, TouchedRanges};
+use super::needs::Needs;
 use super::parsed_file::ParsedFile;
 use super::profile::Profile;
 use super::retraction::{Retraction, Retractions};
@@ -220,7 +221,7 @@ fn complete<L: LostLog, T>(
 }
 
 fn supply<L: LostLog>(log: &L, facts: &mut Facts, needs: Needs) -> Result<(), L::Error> {
-    let Needs { keys, subjects, files, transactions } = needs;
+    let Needs { keys, subjects, files, transactions, .. } = needs;
     // Every write has its authority already, so these are asked for only to name their authors in messages.
     transactions.into_iter().for_each(|index| facts.add_transaction(index, None, Authority::None));
     let parts = files.iter().flat_map(StoredFile::keys);
@@ -238,7 +239,7 @@ fn supply<L: LostLog>(log: &L, facts: &mut Facts, needs: Needs) -> Result<(), L:
             listed.insert(key.to_owned());
         }
     })?;
-    for file in files {
+    for file in files.into_keys() {
         let part = |key: String| histories.get(&key)?.last()?.value().cloned();
         let bytes = file.keys().map_while(part).collect::<Vec<_>>().concat();
         let is_intact = sha256(&[&bytes]).to_string() == file.sha256;

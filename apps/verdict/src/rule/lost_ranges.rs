@@ -6,7 +6,8 @@ use quorate_core::position::LogIndex;
 use quorate_keys::registry::{ADVISORY, EXCEPTION, RANGE};
 
 use super::advisory::{AdvisoryRange, Decision, StatedRange};
-use super::facts::{Facts, Needs};
+use super::facts::Facts;
+use super::needs::Needs;
 
 /// The keys that a lost transaction wrote, or whose writes a lost retraction concerns.
 #[derive(Debug, Default)]

@@ -35,6 +35,8 @@ pub struct Plan {
     additions: BTreeMap<Slot, Aliases>,
     resets: BTreeSet<Slot>,
     dropped: Vec<StatedFact>,
+    /// Whether the view only assumes that the alias entries are empty.
+    is_blind: bool,
 }
 
 impl Plan {
@@ -47,7 +49,19 @@ impl Plan {
             additions: BTreeMap::new(),
             resets: BTreeSet::new(),
             dropped: Vec::new(),
+            is_blind: false,
         }
+    }
+
+    /// Starts the plan of an untrust for which the ledger holds too much to be read. It knows at most one earlier record of the
+    /// artifact. Its writes must be amendments, and cannot be conditional.
+    pub fn blind(artifact: &Artifact, record: Option<&[u8]>) -> Self {
+        let mut view = View::default();
+        view.insert(Slot::Record(artifact.sha256), record.map_or(Stored::Never, Stored::Present));
+        while let Err(missing) = view.judge(artifact) {
+            missing.into_iter().for_each(|slot| view.insert(slot, Stored::Never));
+        }
+        Self { is_blind: true, ..Self::new(view) }
     }
 
     /// The values to write.
@@ -175,7 +189,8 @@ impl Plan {
         let is_new = add(&mut entry.aliases.refers_to, target);
         if is_new || restates {
             let additions = self.additions.entry(slot).or_default();
-            if add(&mut additions.refers_to, target) && !is_new {
+            // An entry that was not read may have the target from a write that will be retracted.
+            if add(&mut additions.refers_to, target) && (!is_new || self.is_blind) {
                 additions.restated.push(target.clone());
             }
             self.write_entry(slot);

@@ -94,9 +94,13 @@ pub enum Contents {
 #[non_exhaustive]
 pub struct Components {
     /// The components, followed by the [subject](crate::Artifact::sbom_subject) if the SBOM identifies one.
-    pub reviews: Vec<Review>,
+    pub reviews: Vec<Arc<Review>>,
     /// Describes each component that has no name, package URL or SHA-256.
     pub unnamed: Vec<String>,
+    /// The hash of the components.
+    pub(super) listing: Hash,
+    /// The positions of the reviews that have advisories.
+    pub(super) covered: Vec<usize>,
 }
 
 /// A component or a document for which the default policy refuses an artifact.
@@ -121,9 +125,14 @@ impl Profile {
         self.documents.iter().chain(&self.nested)
     }
 
-    /// Its components at every depth, each with the SBOM that lists it.
+    /// Its components at every depth, each with the first SBOM that lists it. One that has an exception in only some appears again.
     pub fn components(&self) -> impl Iterator<Item = (&Document, &Review)> {
-        self.all_documents().flat_map(|document| document.components().iter().map(move |it| (document, it)))
+        let (mut lists, mut reviews) = (BTreeSet::new(), BTreeSet::new());
+        let distinct = self.all_documents().filter(move |it| lists.insert(it.components().as_ptr().addr()));
+        let listed = distinct.flat_map(|document| document.components().iter().map(move |it| (document, it)));
+        listed
+            .filter(move |(_, it)| reviews.insert(Arc::as_ptr(it).addr()))
+            .map(|(document, it)| (document, &**it))
     }
 
     /// The components that are untrusted or unsupported, each with the first SBOM that lists it.
@@ -200,11 +209,16 @@ impl Document {
     }
 
     /// What it lists, if it is an SBOM.
-    pub fn components(&self) -> &[Review] {
+    pub fn components(&self) -> &[Arc<Review>] {
         match &self.contents {
             Contents::Sbom(components) => &components.reviews,
             Contents::Other(_) | Contents::Unparsable(_) | Contents::Lost(_) => &[],
         }
+    }
+
+    pub(super) fn listing(&self) -> Option<Hash> {
+        let Contents::Sbom(components) = &self.contents else { return None };
+        Some(components.listing)
     }
 
     /// A sentence that says why it cannot be read, if that is so.

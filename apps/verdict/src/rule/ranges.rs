@@ -7,8 +7,10 @@ use quorate_core::position::LogIndex;
 use quorate_keys::registry::{ADVISORY, EXCEPTION, RANGE, SELECTION};
 
 use super::advisory::{AdvisoryRange, Decision, Exception, StatedRange};
+use super::footprint;
 use super::history::{Content, Write};
 use super::names::{self, Names, Selected};
+use super::needs::Needs;
 use super::retraction::{Fact, Retractions};
 use crate::package::{Coverage, Doubt, Package, PackageRange};
 use crate::verdict::Verdict;
@@ -61,6 +63,13 @@ struct RangeList {
     /// By [scope](Package::scope), oldest first.
     ranges: BTreeMap<String, Vec<(AdvisoryRange, LogIndex)>>,
     unreadable: Option<LogIndex>,
+}
+
+impl RangeMatch {
+    fn footprint(&self) -> usize {
+        let range = footprint::of_parsed(self.stated.range.to_string().as_bytes());
+        2 * footprint::ITEM + self.stated.reason.len() + range + self.package.text_len()
+    }
 }
 
 impl RangeList {
@@ -124,7 +133,8 @@ impl Ranges {
     }
 
     /// `exempt` has the digests whose exceptions apply. The result is incomplete if this adds to `needs`.
-    pub(super) fn cover(&self, packages: &[Package], exempt: &[Hash], needs: &mut BTreeSet<String>) -> Cover {
+    pub(super) fn cover(&self, packages: &[Package], exempt: &[Hash], needs: &mut Needs) -> Cover {
+        let Needs { keys: needs, room, .. } = needs;
         let mut cover = Cover::default();
         for package in packages {
             let Some(list) = known(&self.lists, AdvisoryRange::key(package).to_string(), needs) else {
@@ -135,6 +145,9 @@ impl Ranges {
                 continue;
             }
             for (stated, index) in list.ranges.get(&package.scope()).into_iter().flatten() {
+                if !room.take(footprint::STEP) {
+                    return cover;
+                }
                 let coverage = stated.range.coverage(package);
                 if coverage == Coverage::Outside || self.lifted_at(stated, *index, needs).is_some() {
                     continue;
@@ -149,6 +162,7 @@ impl Ranges {
                     names: names_in(&stated.advisory, self.decisions(&stated.advisory, needs)),
                     exception: exceptions.into_iter().max_by_key(|it| it.expires).cloned(),
                 });
+                room.take(cover.matches.last().map_or(0, RangeMatch::footprint));
             }
         }
         cover

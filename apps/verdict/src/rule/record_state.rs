@@ -1,6 +1,6 @@
 //! What the history of one record's key amounts to.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use quorate_core::hash::{Hash, sha256};
@@ -8,6 +8,7 @@ use quorate_core::mark::Authority;
 use quorate_core::position::{LogIndex, Micros, Revision};
 
 use super::aliases::deduplicate;
+use super::footprint;
 use super::history::{Content, Write};
 use super::retraction::{Fact, Retractions};
 use crate::identity::Identity;
@@ -23,8 +24,8 @@ pub struct TrustedRecord {
     pub index: LogIndex,
     /// The SHA-256 of the value.
     pub value_sha256: Hash,
-    /// The record, without the attributes that it inherited.
-    pub record: Record,
+    /// The digest of the manifest of an image, if the writer states that it has verified its layers.
+    pub manifest: Option<String>,
 }
 
 /// A transaction and its time, if that is known.
@@ -33,7 +34,7 @@ pub(super) type Moment = (LogIndex, Option<Micros>);
 #[derive(Debug, Default)]
 pub(super) struct RecordState {
     /// The write that set the status; `None` if there is none.
-    pub(super) decided: Option<Decided>,
+    pub(super) decided: Option<Box<Decided>>,
     /// Why that write is no longer the value of the key.
     pub(super) removal: Option<Removal>,
     /// The last write that counts.
@@ -42,7 +43,9 @@ pub(super) struct RecordState {
     pub(super) links: Vec<Identity>,
     /// The SBOMs that any record has named, oldest first.
     pub(super) sboms: Vec<(StoredFile, LogIndex)>,
-    /// The same, including those that are retracted.
+    /// By the digest of each of those: its listing, if every statement of it claims the same one.
+    pub(super) listings: BTreeMap<String, Option<Hash>>,
+    /// The SBOMs that any record has named, including those that are retracted.
     named_sboms: BTreeSet<StoredFile>,
     /// The digests under other algorithms that any record has stated.
     pub(super) other_digests: BTreeSet<String>,
@@ -121,6 +124,15 @@ impl RecordState {
         state
     }
 
+    pub(super) fn footprint(&self) -> usize {
+        let decided = self.decided.iter().flat_map(|it| &it.value).map(|value| footprint::of_parsed(value));
+        let approvals = self.approvals.iter().map(|it| 80 + it.manifest.as_ref().map_or(0, String::len));
+        decided.chain(approvals).chain(self.free_form.iter().map(Bytes::len)).sum::<usize>()
+            + footprint::of_identities(&self.links)
+            + 160
+                * (self.sboms.len() + self.listings.len() + self.named_sboms.len() + self.other_digests.len())
+    }
+
     /// The status that was decided last. Removing a record does not change it.
     pub(super) fn status(&self) -> Verdict {
         self.decided.as_ref().map_or(Verdict::Unknown, |decided| decided.status)
@@ -174,9 +186,13 @@ impl RecordState {
         self.links.extend(links);
         // A withdrawal copies the metadata of the record that it replaces. That does not attach a retracted SBOM again.
         let is_withdrawal = Verdict::from(record.status).is_withdrawn();
-        for file in record.sboms() {
+        for (number, file) in (1..).zip(record.sboms()) {
             let is_copied = !self.named_sboms.insert(file.clone()) && is_withdrawal;
             if !is_copied && !retractions.covers_fact(key, || Fact::Document(file.sha256.clone()), index) {
+                // The metadata of a withdrawal may be partly copied, so a listing in it may be that of another SBOM.
+                let claim = record.sbom_listing(number).filter(|_| !is_withdrawal);
+                let agreed = self.listings.entry(file.sha256.clone()).or_insert(claim);
+                *agreed = agreed.filter(|listing| Some(*listing) == claim);
                 self.sboms.push((file, index));
             }
         }
@@ -191,11 +207,12 @@ impl RecordState {
             (decided.status, removal, &decided.value, &decided.record)
         {
             let value_sha256 = sha256(&[value]);
-            self.approvals.push(TrustedRecord {
-                index: write.index,
-                value_sha256,
-                record: record.without_inherited(),
-            });
+            let stated = record
+                .metadata
+                .get(Record::MANIFEST)
+                .filter(|_| !record.inherited.contains(Record::MANIFEST));
+            let manifest = stated.and_then(|it| it.as_str()).map(str::to_owned);
+            self.approvals.push(TrustedRecord { index: write.index, value_sha256, manifest });
         }
         if decided.status == Verdict::Invalid {
             if !matches!(write.content, Content::Put { is_amendment: true, .. }) {
@@ -206,7 +223,7 @@ impl RecordState {
             self.free_form.clear();
             self.was_withdrawn = decided.status.is_withdrawn();
         }
-        self.decided = Some(decided);
+        self.decided = Some(Box::new(decided));
         self.removal = removal;
         self.written = Some((write.index, write.revision));
     }

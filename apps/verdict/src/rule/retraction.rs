@@ -105,10 +105,18 @@ impl Retractions {
 
     /// Whether a transaction is retracted.
     pub fn covers(&self, transaction: LogIndex) -> bool {
-        self.transactions.iter().any(|(decided_at, ranges)| {
-            let candidate = ranges.partition_point(|(_, last)| *last < transaction.get());
-            transaction < *decided_at
-                && ranges.get(candidate).is_some_and(|(first, _)| *first <= transaction.get())
+        self.first_covered_with(transaction).is_some()
+    }
+
+    pub(super) fn covers_transactions(&self) -> bool {
+        self.transactions.iter().any(|(_, ranges)| !ranges.is_empty())
+    }
+
+    /// The beginning of a retracted range of transactions that contains this one.
+    pub(super) fn first_covered_with(&self, transaction: LogIndex) -> Option<LogIndex> {
+        self.transactions.iter().find_map(|(decided_at, ranges)| {
+            let (first, _) = ranges.get(ranges.partition_point(|(_, last)| *last < transaction.get()))?;
+            (transaction < *decided_at && *first <= transaction.get()).then_some(LogIndex::new(*first))
         })
     }
 

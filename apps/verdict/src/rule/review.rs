@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use quorate_core::position::Micros;
 
 use super::assessment::Assessment;
+use super::footprint;
 use super::judge::Search;
 use super::ranges::RangeMatch;
 use super::record_state::TrustedRecord;
@@ -42,6 +43,16 @@ pub struct Background {
 }
 
 impl Review {
+    /// Its advisories are counted when they are found.
+    pub(super) fn footprint(&self) -> usize {
+        let texts = [&self.own].into_iter().chain(&self.withdrawal).flat_map(|it| {
+            [&it.claimed_signer, &it.recorded_as, &it.stated_reason].into_iter().flatten().chain([&it.reason])
+        });
+        let approvals =
+            self.background.records.iter().map(|it| 80 + it.manifest.as_ref().map_or(0, String::len));
+        800 + footprint::of_artifact(&self.artifact) + texts.map(String::len).chain(approvals).sum::<usize>()
+    }
+
     /// The most severe assessment under any identity.
     pub fn decisive(&self) -> &Assessment {
         let is_worse = |withdrawal: &&Assessment| withdrawal.verdict.outcome() > self.own.verdict.outcome();

@@ -56,6 +56,13 @@ impl View {
         self.insert_history(slot, write.as_slice(), &Retractions::default());
     }
 
+    pub(super) fn footprint_of(&self, slot: Slot) -> usize {
+        match slot {
+            Slot::Record(digest) => self.records.get(&digest).map_or(0, RecordState::footprint),
+            Slot::Digest(_) | Slot::Name(_) => self.aliases.get(&slot).map_or(0, AliasState::footprint),
+        }
+    }
+
     pub(super) fn insert_history(&mut self, slot: Slot, history: &[Write], retractions: &Retractions) {
         // Most keys were never written, and formatting theirs would dominate the time.
         let key = if history.is_empty() { String::new() } else { slot.to_string() };

@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::{StreamExt as _, TryStreamExt as _};
 use quorate_client::{Hash, Ledger, LogIndex, ReadOptions};
 use quorate_notary::rule::Profile;
-use quorate_notary::{Assessment, Record, Review};
+use quorate_notary::{Assessment, Lookup, Provenance, Record, Review};
 use serde::Serialize;
 
 use crate::error::CliError;
 use crate::output::time;
 
-const READS_IN_FLIGHT: usize = 8;
+const READS_IN_FLIGHT: usize = 32;
+const KEYS_PER_READ: usize = 500;
 /// Without `--reason`, users state one with `--attr reason=TEXT`.
 const REASON_ATTRIBUTE: &str = "reason";
 
@@ -37,9 +38,13 @@ pub(super) fn withdrawals(review: &Review) -> impl Iterator<Item = &Assessment> 
 }
 
 impl Authors {
-    pub(super) async fn read(ledger: &Ledger, profiles: &[Profile]) -> Result<Self, CliError> {
+    pub(super) async fn read(
+        ledger: &Ledger,
+        lookup: &Lookup,
+        profiles: &[Profile],
+    ) -> Result<Self, CliError> {
         let mut indexes = BTreeSet::new();
-        let mut without_reason = BTreeSet::new();
+        let mut without_reason = BTreeMap::<_, BTreeSet<_>>::new();
         for profile in profiles {
             let review = &profile.review;
             indexes.extend(review.background.records.iter().map(|record| record.index));
@@ -54,15 +59,25 @@ impl Authors {
                 let Some(index) = withdrawal.decided_at else { continue };
                 indexes.insert(index);
                 if withdrawal.stated_reason.is_none() && withdrawal.advisory.is_none() {
-                    without_reason.insert((withdrawal.key, index));
+                    without_reason.entry(index).or_default().insert(withdrawal.key);
                 }
             }
         }
-        let transactions = futures::stream::iter(indexes).map(|index| authorship(ledger, index));
-        let attributes = futures::stream::iter(without_reason).map(|(key, at)| attribute(ledger, key, at));
+        let batches = without_reason.into_iter().flat_map(|(index, keys)| {
+            Vec::from_iter(keys).chunks(KEYS_PER_READ).map(|keys| (index, keys.to_vec())).collect::<Vec<_>>()
+        });
+        let attributes = futures::stream::iter(batches).map(|(index, keys)| attributes(ledger, keys, index));
+        let provenances = lookup.provenances(indexes).await?.into_iter();
         Ok(Self {
-            transactions: transactions.buffer_unordered(READS_IN_FLIGHT).try_collect().await?,
-            attributes: attributes.buffer_unordered(READS_IN_FLIGHT).try_collect().await?,
+            transactions: provenances
+                .map(|(index, provenance)| (index, authorship(index, provenance)))
+                .collect(),
+            attributes: attributes
+                .buffer_unordered(READS_IN_FLIGHT)
+                .try_concat()
+                .await?
+                .into_iter()
+                .collect(),
         })
     }
 
@@ -75,22 +90,26 @@ impl Authors {
     }
 }
 
-async fn authorship(ledger: &Ledger, index: LogIndex) -> Result<(LogIndex, Authorship), CliError> {
-    let ((record, _), signer) =
-        futures::try_join!(ledger.transaction_without_values(index), ledger.signer(index))?;
-    let authorship = Authorship {
+fn authorship(index: LogIndex, Provenance { time, name, signer, .. }: Provenance) -> Authorship {
+    Authorship {
         index: index.to_string(),
-        time: time::rfc3339(record.time),
-        author: signer.as_ref().map(|signer| signer.author().to_owned()).or(record.author),
+        time: time::rfc3339(time),
+        author: signer.as_ref().map(|signer| signer.author().to_owned()).or(name),
         signed_by: signer.map(|signer| signer.key_id().to_string()),
-    };
-    Ok((index, authorship))
+    }
 }
 
-async fn attribute(ledger: &Ledger, key: Hash, index: LogIndex) -> Result<(Hash, Option<String>), CliError> {
-    let name = key.to_string();
-    let value = ledger.get(&name, ReadOptions::new().at(index)).await?.value;
-    let record = value.and_then(|value| Record::read(name.as_bytes(), &value.value));
-    let reason = record.and_then(|record| Some(record.metadata.get(REASON_ATTRIBUTE)?.as_str()?.to_owned()));
-    Ok((key, reason))
+/// The attributes of the records that one transaction wrote. Their total length is therefore limited.
+async fn attributes(
+    ledger: &Ledger,
+    keys: Vec<Hash>,
+    index: LogIndex,
+) -> Result<Vec<(Hash, Option<String>)>, CliError> {
+    let names: Vec<_> = keys.iter().map(Hash::to_string).collect();
+    let reads = ledger.get_many(&names, ReadOptions::new().at(index)).await?;
+    let reasons = names.iter().zip(reads).map(|(name, read)| {
+        let record = Record::read(name.as_bytes(), &read.value?.value)?;
+        Some(record.metadata.get(REASON_ATTRIBUTE)?.as_str()?.to_owned())
+    });
+    Ok(keys.into_iter().zip(reasons).collect())
 }

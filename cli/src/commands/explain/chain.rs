@@ -1,9 +1,11 @@
 //! The document `explanation`: the chain from an artifact to each reason to refuse it.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use quorate_context::variables::DEFAULT_LEDGER;
 use quorate_gate::{Decision, Enforcement, Refusal};
-use quorate_notary::rule::{self, Exception, Profile, RangeMatch};
-use quorate_notary::{Assessment, Outcome, Verdict};
+use quorate_notary::rule::{self, Exception, Origin, Profile, RangeMatch};
+use quorate_notary::{Assessment, Outcome, Review, Verdict};
 use serde::Serialize;
 
 use super::authors::{Authors, Authorship, withdrawals};
@@ -114,11 +116,13 @@ pub(super) struct Context<'a> {
 impl Context<'_> {
     pub(super) fn explain(&self, profile: &Profile, decision: &Decision) -> Explanation {
         let review = &profile.review;
+        let by_hash = self.by_hash.iter().filter(|it| it.review.artifact.sha256 == review.artifact.sha256);
+        let found_by_hash = by_hash.flat_map(Profile::all_documents).map(rule::Document::fact).collect();
         let stored = |document: &rule::Document| StoredDocument {
             document: profile::Document::of(document),
             path: document.path.iter().map(|step| step.component.clone()).collect(),
             stored: self.authors.of(document.index),
-            retract: self.retract_command(profile, document),
+            retract: self.retract_command(profile, document, &found_by_hash),
         };
         Explanation {
             name: review.artifact.name.clone(),
@@ -136,40 +140,21 @@ impl Context<'_> {
 
     /// Those of the artifact, and then those of its components, each once.
     fn withdrawals(&self, profile: &Profile) -> Vec<Withdrawal> {
-        let mut all: Vec<_> = withdrawals(&profile.review).map(|it| self.withdrawal(it, None)).collect();
-        for document in profile.all_documents() {
-            let sbom = profile::Document::of(document).sha256;
-            for review in document.components() {
-                for assessment in withdrawals(review) {
-                    let new = self.withdrawal(assessment, Some(&review.artifact.name));
-                    let known =
-                        all.iter().position(|it| it.component == new.component && it.sha256 == new.sha256);
-                    let position = known.unwrap_or(all.len());
-                    all.extend(known.is_none().then_some(new));
-                    let listed_in = &mut all[position].listed_in;
-                    listed_in.extend(sbom.clone().filter(|sbom| !listed_in.contains(sbom)));
-                }
-            }
-        }
-        all
+        let own = withdrawals(&profile.review).map(|it| self.withdrawal(it, None));
+        let of_components =
+            by_component(profile, |review| withdrawals(review).map(|it| (it.key, it)).collect());
+        let listed = |(name, it, listed_in)| Withdrawal { listed_in, ..self.withdrawal(it, Some(name)) };
+        own.chain(of_components.into_iter().map(listed)).collect()
     }
 
     /// Those that cover the artifact, and then those that cover its components, each once.
     fn advisories(&self, profile: &Profile) -> Vec<Advisory> {
-        let mut all: Vec<_> = profile.review.advisories.iter().map(|it| self.advisory(it, None)).collect();
-        for document in profile.all_documents() {
-            let sbom = profile::Document::of(document).sha256;
-            for review in document.components() {
-                for new in review.advisories.iter().map(|it| self.advisory(it, Some(&review.artifact.name))) {
-                    let known = all.iter().position(|it| it.component == new.component && it.id == new.id);
-                    let position = known.unwrap_or(all.len());
-                    all.extend(known.is_none().then_some(new));
-                    let listed_in = &mut all[position].listed_in;
-                    listed_in.extend(sbom.clone().filter(|sbom| !listed_in.contains(sbom)));
-                }
-            }
-        }
-        all
+        let own = profile.review.advisories.iter().map(|it| self.advisory(it, None));
+        let of_components = by_component(profile, |review| {
+            review.advisories.iter().map(|it| (&it.stated.advisory, it)).collect()
+        });
+        let listed = |(name, it, listed_in)| Advisory { listed_in, ..self.advisory(it, Some(name)) };
+        own.chain(of_components.into_iter().map(listed)).collect()
     }
 
     fn advisory(&self, covered: &RangeMatch, component: Option<&str>) -> Advisory {
@@ -215,12 +200,15 @@ impl Context<'_> {
 
     /// Only the artifact's bytes lead to some documents, such as an attestation of its SHA-512. The command then names the
     /// artifact as the user did.
-    fn retract_command(&self, profile: &Profile, document: &rule::Document) -> String {
+    fn retract_command(
+        &self,
+        profile: &Profile,
+        document: &rule::Document,
+        found_by_hash: &BTreeSet<rule::StatedFact>,
+    ) -> String {
         let sha256 = profile.review.artifact.sha256;
-        let by_hash = self.by_hash.iter().filter(|it| it.review.artifact.sha256 == sha256);
-        let is_found = by_hash.flat_map(Profile::all_documents).any(|it| it.fact() == document.fact());
         let mut command = document.retract_command(sha256);
-        if !is_found && document.path.is_empty() {
+        if !found_by_hash.contains(&document.fact()) && document.path.is_empty() {
             command = command.replacen(&format!("hash:{sha256}"), &text::shell_word(self.argument), 1);
         }
         self.in_ledger(command)
@@ -229,6 +217,30 @@ impl Context<'_> {
     fn in_ledger(&self, command: String) -> String {
         if self.ledger == DEFAULT_LEDGER { command } else { format!("{command} --ledger {}", self.ledger) }
     }
+}
+
+/// What `facts` finds for the components, each once with the name of its component and the SBOMs that list it. It returns each with an id.
+fn by_component<'a, Id: Ord, T>(
+    profile: &'a Profile,
+    facts: impl Fn(&'a Review) -> Vec<(Id, T)>,
+) -> Vec<(&'a str, T, Vec<String>)> {
+    let mut all = Vec::new();
+    let mut positions = BTreeMap::new();
+    let mut listed = BTreeSet::new();
+    for document in profile.all_documents() {
+        let (Origin::Attached(sbom) | Origin::Attested(sbom)) = &document.origin else { continue };
+        for review in document.components() {
+            let name = review.artifact.name.as_str();
+            for (id, fact) in facts(review) {
+                let position = *positions.entry((name, id)).or_insert_with(|| {
+                    all.push((name, fact, Vec::new()));
+                    all.len() - 1
+                });
+                all[position].2.extend(listed.insert((position, sbom)).then(|| sbom.clone()));
+            }
+        }
+    }
+    all
 }
 
 #[cfg(test)]

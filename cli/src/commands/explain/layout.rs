@@ -3,6 +3,9 @@
 //! All text passes through [`Page`], which escapes it. Wrapped lines are indented, so text from the ledger cannot imitate a label
 //! or a command.
 
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
 use quorate_gate::{Refusal, Rule};
 
 use super::authors::Authorship;
@@ -11,8 +14,10 @@ use crate::output::{notary, text};
 
 const WIDTH: usize = 100;
 const LABEL_WIDTH: usize = 13;
-/// An artifact that is built every night has many records, of which the newest matter.
-const SHOWN_APPROVALS: usize = 5;
+/// An artifact that is built every night has many records and SBOMs, of which the newest matter.
+const SHOWN_NEWEST: usize = 5;
+/// Of each other kind of entry, the page shows this many. The JSON output has all of them.
+const SHOWN: usize = 10;
 /// A longer text is cut off. The JSON output has all of it.
 const MAX_TEXT: usize = 1_000;
 
@@ -38,23 +43,45 @@ impl Page {
         page.field("status", explanation.status);
         page.list("identities", explanation.identities.iter().cloned());
         let approvals = &explanation.approvals;
-        page.list("notarized", approvals.iter().take(SHOWN_APPROVALS).map(describe));
-        if approvals.len() > SHOWN_APPROVALS {
-            page.field(
-                "",
-                &format!("and {}", text::count(approvals.len() - SHOWN_APPROVALS, "earlier time")),
-            );
+        page.list("notarized", approvals.iter().take(SHOWN_NEWEST).map(describe));
+        if approvals.len() > SHOWN_NEWEST {
+            page.field("", &format!("and {}", text::count(approvals.len() - SHOWN_NEWEST, "earlier time")));
         }
-        explanation.documents.iter().for_each(|stored| page.document(stored));
-        explanation
-            .withdrawals
-            .iter()
-            .filter(|it| it.advisory.is_none())
-            .for_each(|withdrawal| page.withdrawal(withdrawal));
-        explanation.advisories.iter().for_each(|advisory| page.advisory(advisory));
-        explanation.refusals.iter().for_each(|refusal| page.refusal(refusal));
+        // The documents are oldest first, with the nested ones at the end. Those that cannot be read come before the others.
+        let mut documents: Vec<_> = explanation.documents.iter().enumerate().collect();
+        documents.sort_by_key(|(position, it)| {
+            (it.document.problem.is_none(), !it.path.is_empty(), Reverse(*position))
+        });
+        let hidden = documents.split_off(SHOWN.min(documents.len()));
+        documents.sort_by_key(|(position, _)| *position);
+        documents.into_iter().for_each(|(_, stored)| page.document(stored));
+        page.more(hidden.len(), "more document");
+        let withdrawals = explanation.withdrawals.iter().filter(|it| it.advisory.is_none());
+        page.first(withdrawals, "more withdrawn component", Self::withdrawal);
+        page.first(explanation.advisories.iter(), "more advisory finding", Self::advisory);
+        page.first(explanation.refusals.iter(), "more refusal", Self::refusal);
         page.remedies(explanation);
         page
+    }
+
+    /// Shows the first entries, and counts the others.
+    fn first<T>(&mut self, mut entries: impl Iterator<Item = T>, noun: &str, show: impl Fn(&mut Self, T)) {
+        entries.by_ref().take(SHOWN).for_each(|entry| show(self, entry));
+        self.more(entries.count(), noun);
+    }
+
+    fn more(&mut self, count: usize, noun: &str) {
+        if count > 0 {
+            self.0.push('\n');
+            self.field("", &format!("and {}; `-o json` lists them all", text::count(count, noun)));
+        }
+    }
+
+    fn listed_in(&mut self, sboms: &[String]) {
+        let (earlier, newest) = sboms.split_at(sboms.len().saturating_sub(SHOWN_NEWEST));
+        let more =
+            (!earlier.is_empty()).then(|| format!("and {}", text::count(earlier.len(), "earlier SBOM")));
+        self.list("  listed in", newest.iter().map(|sbom| format!("SBOM {sbom}")).chain(more));
     }
 
     fn document(&mut self, StoredDocument { document, path, stored, .. }: &StoredDocument) {
@@ -72,7 +99,7 @@ impl Page {
     fn withdrawal(&mut self, withdrawal: &Withdrawal) {
         self.0.push('\n');
         self.field(withdrawal.status, &subject(withdrawal.component.as_ref()));
-        self.list("  listed in", withdrawal.listed_in.iter().map(|sbom| format!("SBOM {sbom}")));
+        self.listed_in(&withdrawal.listed_in);
         self.list("  as", withdrawal.withdrawn_as.clone());
         if !withdrawal.is_stated {
             self.field("  cause", &withdrawal.description);
@@ -89,7 +116,7 @@ impl Page {
         self.0.push('\n');
         let label = if advisory.exception.is_some() { "exempt" } else { advisory.status };
         self.field(label, &subject(advisory.component.as_ref()));
-        self.list("  listed in", advisory.listed_in.iter().map(|sbom| format!("SBOM {sbom}")));
+        self.listed_in(&advisory.listed_in);
         self.list(
             "  as",
             Some(advisory.package.clone()).filter(|it| Some(it) != advisory.component.as_ref()),
@@ -125,10 +152,12 @@ impl Page {
     fn remedies(&mut self, Explanation { documents, withdrawals, advisories, refusals, .. }: &Explanation) {
         let checks_documents = refusals.iter().any(|it| it.rule == Rule::Components);
         let checks_results = refusals.iter().any(|it| it.rule == Rule::Attestations);
+        let outcomes: BTreeSet<_> = refusals.iter().map(|it| it.outcome).collect();
         let is_refused = |component: &Option<String>, outcome| {
-            (component.is_none() || checks_documents) && refusals.iter().any(|it| it.outcome == outcome)
+            (component.is_none() || checks_documents) && outcomes.contains(&outcome)
         };
         let refused: Vec<_> = withdrawals.iter().filter(|it| is_refused(&it.component, it.outcome)).collect();
+        let blamed: BTreeSet<_> = refused.iter().flat_map(|it| &it.listed_in).collect();
         let mut remedies = Vec::new();
         for withdrawal in refused.iter().filter(|it| it.advisory.is_none()) {
             let condition =
@@ -145,13 +174,12 @@ impl Page {
         for StoredDocument { document, retract, .. } in
             documents.iter().filter(|_| checks_documents || checks_results)
         {
-            let is_listed = |sha256| refused.iter().any(|it| it.listed_in.contains(sha256));
             let condition = match &document.sha256 {
                 None => "If the erased value named nothing that must still count, accept its loss:",
                 Some(_) if document.problem.is_some() => {
                     "If this document cannot be stored again, retract it:"
                 }
-                Some(sha256) if is_listed(sha256) => "If this SBOM is wrong, retract it:",
+                Some(sha256) if blamed.contains(sha256) => "If this SBOM is wrong, retract it:",
                 Some(sha256) if refusals.iter().any(|it| it.reason.contains(sha256)) => {
                     "If this report is wrong, retract it:"
                 }
@@ -159,16 +187,16 @@ impl Page {
             };
             remedies.push((condition.to_owned(), retract));
         }
-        for (position, (condition, command)) in remedies.iter().enumerate() {
-            if position == 0 {
-                self.0.push_str("\nOnly a notary or an administrator can lift a refusal.\n");
-            }
-            if !remedies[..position].iter().any(|(_, earlier)| earlier == command) {
-                self.0.push('\n');
-                self.wrap(String::new(), condition);
-                self.command(command);
-            }
+        let mut seen = BTreeSet::new();
+        remedies.retain(|(_, command)| seen.insert(*command));
+        if !remedies.is_empty() {
+            self.0.push_str("\nOnly a notary or an administrator can lift a refusal.\n");
         }
+        self.first(remedies.into_iter(), "more command", |page, (condition, command)| {
+            page.0.push('\n');
+            page.wrap(String::new(), &condition);
+            page.command(command);
+        });
     }
 
     fn list(&mut self, label: &str, values: impl IntoIterator<Item = String>) {

@@ -6,7 +6,7 @@ use std::path::Path;
 use quorate_client::Micros;
 use quorate_client::files::{create_directory, write_atomically};
 use quorate_notary::Inspection;
-use quorate_sigstore::{Attestations, Error, LoggedEntry, Search, SignerRegistry};
+use quorate_sigstore::{Attestations, Error, ListedAttestation, LoggedEntry, Search, SignerRegistry};
 use serde::Serialize;
 
 use crate::args::LogArgs;
@@ -34,7 +34,7 @@ impl Signed {
         save_to: Option<&Path>,
     ) -> Result<Self, CliError> {
         let (mut found, digests) = (Self::default(), inspection.digests());
-        let (mut listed, mut no_log) = (Vec::new(), None);
+        let (mut saved, mut no_log) = (Ok(()), None);
         if session.verify && !digests.is_empty() {
             let registry =
                 log.open_if_readable(&session.client).await?.map_err(|reason| no_log = Some(reason)).ok();
@@ -43,31 +43,21 @@ impl Signed {
                     let Some(log) = registry.as_ref().and_then(SignerRegistry::log) else { break };
                     found.signatures.extend(log.search(&search, times.clone()).await?);
                 }
-                Attestations::with_registry(session.ledger.clone(), registry).await?.list(&digests).await
+                let store = Attestations::with_registry(session.ledger.clone(), registry).await?;
+                let add = |listed| {
+                    if saved.is_ok() {
+                        saved = found.add(listed, save_to);
+                    }
+                };
+                store.for_each(&digests, None, add).await
             };
             match lookup.await {
                 // The artifact's records are still worth showing.
                 Err(error @ Error::Damaged(_)) => found.warnings.push(error.to_string()),
-                result => listed = result?,
+                result => result?,
             }
         }
-        for listed in listed {
-            match listed.verified {
-                Ok(attestation) => {
-                    if let Some(directory) = save_to {
-                        create_directory(directory)?;
-                        write_atomically(
-                            &directory.join(format!("{}.json", attestation.sha256)),
-                            attestation.document.bytes(),
-                        )?;
-                    }
-                    found.attestations.push((&attestation).into());
-                }
-                Err(error) => found
-                    .warnings
-                    .push(format!("{}, written at index {}, is ignored: {error}", listed.key, listed.index)),
-            }
-        }
+        saved?;
         found.warnings.iter().for_each(|warning| session.output.warn(&text::line(warning)));
         if let Some(reason) = no_log.filter(|it| !matches!(it, Error::NoLog(_))) {
             let message =
@@ -85,6 +75,25 @@ impl Signed {
             ));
         }
         Ok(found)
+    }
+
+    fn add(
+        &mut self,
+        ListedAttestation { key, index, verified }: ListedAttestation,
+        save_to: Option<&Path>,
+    ) -> Result<(), CliError> {
+        match verified {
+            Ok(attestation) => {
+                if let Some(directory) = save_to {
+                    create_directory(directory)?;
+                    let path = directory.join(format!("{}.json", attestation.sha256));
+                    write_atomically(&path, attestation.document.bytes())?;
+                }
+                self.attestations.push((&attestation).into());
+            }
+            Err(error) => self.warnings.push(format!("{key}, written at index {index}, is ignored: {error}")),
+        }
+        Ok(())
     }
 
     pub(super) const fn is_empty(&self) -> bool {

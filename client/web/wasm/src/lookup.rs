@@ -180,7 +180,7 @@ impl Lookup {
         }
         self.plan_attestations(subjects);
         self.reads.extend(transactions.into_iter().map(|index| Some(Read::Provenance(index))));
-        for file in files {
+        for file in files.into_keys() {
             if file.size == 0 {
                 self.add_file(file, &[]);
             } else {

@@ -1,0 +1,233 @@
+//! Reads the SBOMs and attestations that a verdict needs, and only one of the SBOMs that list the same components.
+//!
+//! That two SBOMs have the same [listing](quorate_verdict::rule::listing_of) is known from the claim in a record, or from a
+//! [memo](super::memo) of an earlier check. Either is used only if an SBOM with that listing was really read, and if the parts of the
+//! other one are still in the ledger. If not, the rule asks for the file again, and it is then read.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::{StreamExt as _, TryStreamExt as _};
+use quorate_client::{Hash, LogIndex, Written};
+use quorate_verdict::StoredFile;
+use quorate_verdict::rule::{Facts, ParsedFile, Statement};
+use tokio::sync::Semaphore;
+
+use super::current::footprint;
+use super::handle::{IN_FLIGHT, Notary};
+use super::memo::{self, Memo, Remembered};
+use crate::error::Error;
+use crate::source::blocking;
+
+/// The parts of one call have at most this many bytes...
+const BYTES_PER_CALL: usize = 3 * StoredFile::PART_SIZE;
+/// ...and are at most this many.
+const PARTS_PER_CALL: usize = 100;
+/// A document can take a hundred times its length while it is parsed. A longer one than this is parsed alone in the process.
+const PARSED_AT_ONCE: u32 = 512 << 10;
+
+static PARSING: Semaphore = Semaphore::const_new(PARSED_AT_ONCE as usize);
+
+/// The shortcuts that have been tried.
+#[derive(Debug, Default)]
+pub(super) struct Documents {
+    claimed: BTreeSet<StoredFile>,
+    remembered: BTreeSet<StoredFile>,
+}
+
+/// A file that is expected to list the same as another.
+struct Repetition {
+    file: StoredFile,
+    index: LogIndex,
+    /// `None` if that is only a claim.
+    remembered: Option<Remembered>,
+}
+
+impl Documents {
+    pub(super) async fn read(
+        &mut self,
+        notary: &Notary,
+        facts: &mut Facts,
+        mut statements: BTreeMap<StoredFile, Statement>,
+    ) -> Result<(), Error> {
+        for (file, statement) in &mut statements {
+            statement.listing = statement.listing.filter(|_| self.claimed.insert(file.clone()));
+        }
+        let mut memos = memo::load(notary, &statements).await;
+        let (unread, repetitions) = self.select(facts, &statements, &memos);
+        let read = async {
+            let (small, large): (Vec<_>, Vec<_>) =
+                batches(unread, |file| file.size).into_iter().partition(|it| it[0].size <= BYTES_PER_CALL);
+            let [small, large] = [small, large]
+                .map(|batches| Vec::from_iter(batches.into_iter().map(|it| notary.read_files(it))));
+            let small = futures::stream::iter(small).buffered(IN_FLIGHT);
+            let mut batches = small.chain(futures::stream::iter(large).buffered(1));
+            while let Some(batch) = batches.try_next().await? {
+                let before = facts.footprint();
+                for (parsed, parts) in batch {
+                    let memo = memos.get_mut(&statements[parsed.file()].subject);
+                    if let Some((memo, listing)) = memo.zip(parsed.listing()) {
+                        memo.insert(parsed.file(), Remembered { parts, listing });
+                    }
+                    facts.add_file(parsed);
+                }
+                notary.allowance.hold_more(facts.footprint() - before);
+            }
+            Ok::<_, Error>(())
+        };
+        let ((), present) = futures::try_join!(read, notary.present_parts(&repetitions))?;
+        for (Repetition { file, remembered, .. }, parts) in repetitions.into_iter().zip(present) {
+            match (remembered, parts) {
+                (Some(known), Some(parts)) if known.parts == memo::digest_of(&parts) => {
+                    facts.add_known_sbom(file, known.listing);
+                }
+                (None, Some(parts)) => {
+                    parts
+                        .iter()
+                        .map(|part| part.index)
+                        .max()
+                        .into_iter()
+                        .for_each(|since| facts.add_unchanged(file.clone(), since));
+                }
+                _ => {}
+            }
+        }
+        memo::store(notary, memos).await;
+        Ok(())
+    }
+
+    /// Returns the files to read, and those that should repeat one of them or one that was read before.
+    fn select(
+        &mut self,
+        facts: &Facts,
+        statements: &BTreeMap<StoredFile, Statement>,
+        memos: &BTreeMap<String, Memo>,
+    ) -> (Vec<StoredFile>, Vec<Repetition>) {
+        let mut unread = Vec::new();
+        let mut groups = BTreeMap::<Hash, Vec<Repetition>>::new();
+        for (file, Statement { subject, index, listing }) in statements {
+            let remembered = memos.get(subject).and_then(|memo| memo.get(file));
+            let remembered = remembered.filter(|_| self.remembered.insert(file.clone()));
+            match remembered.map(|it| it.listing).or(*listing) {
+                Some(listing) => {
+                    groups.entry(listing).or_default().push(Repetition {
+                        file: file.clone(),
+                        index: *index,
+                        remembered,
+                    });
+                }
+                None => unread.push(file.clone()),
+            }
+        }
+        let mut repetitions = Vec::new();
+        for (listing, mut group) in groups {
+            // The newest is the one that `inspect` shows.
+            group.sort_by_key(|it| it.index);
+            unread.extend(group.pop_if(|_| !facts.has_listing(&listing)).map(|it| it.file));
+            repetitions.extend(group);
+        }
+        (unread, repetitions)
+    }
+}
+
+impl Notary {
+    /// Reads and parses files. Also returns the [digest](memo::digest_of) of the writes of each.
+    async fn read_files(&self, files: Vec<StoredFile>) -> Result<Vec<(ParsedFile, Hash)>, Error> {
+        let _reserved = self.allowance.reserve(files.iter().map(|file| file.size).sum()).await?;
+        let mut contents: Vec<_> =
+            files.iter().map(|file| (Vec::with_capacity(file.size), Vec::new())).collect();
+        let parts = files.iter().enumerate().flat_map(|(position, file)| {
+            file.keys().map(move |key| (position, key, file.size.min(StoredFile::PART_SIZE)))
+        });
+        let read = |parts: Vec<(usize, String, usize)>| async move {
+            let keys: Vec<_> = parts.iter().map(|(_, key, _)| key.clone()).collect();
+            Ok::<_, Error>((parts, self.get(&keys).await?.1))
+        };
+        let calls: Vec<_> = batches(parts.collect(), |(.., size)| *size).into_iter().map(read).collect();
+        let mut calls = futures::stream::iter(calls).buffered(IN_FLIGHT);
+        let mut ended = BTreeSet::new();
+        let mut excess = 0;
+        while ended.len() < files.len()
+            && let Some((parts, mut current)) = calls.try_next().await?
+        {
+            for (position, key, size) in parts {
+                let entry = current.entries.remove(&key);
+                let taken = entry.as_ref().map_or(0, footprint);
+                let part = entry.and_then(|entry| entry.value.zip(entry.written));
+                let mut kept = 0;
+                match part.filter(|(part, _)| {
+                    part.value.len() <= StoredFile::PART_SIZE && !ended.contains(&position)
+                }) {
+                    Some((part, written)) => {
+                        // A file is intact even if it is stated with too small a size.
+                        kept = part.value.len().saturating_sub(size);
+                        contents[position].0.extend_from_slice(&part.value);
+                        contents[position].1.push(written);
+                    }
+                    None => drop(ended.insert(position)),
+                }
+                self.allowance.give_back(taken - kept);
+                excess += kept;
+            }
+        }
+        drop(calls);
+        let length: usize = contents.iter().map(|(bytes, _)| bytes.len()).max().unwrap_or(0);
+        let turn = PARSING.acquire_many(u32::try_from(length).unwrap_or(u32::MAX).min(PARSED_AT_ONCE)).await;
+        let parse = move || {
+            let parse = |(file, (bytes, parts)): (_, (Vec<u8>, Vec<_>))| {
+                (ParsedFile::new(file, &bytes), memo::digest_of(&parts))
+            };
+            let parsed = files.into_iter().zip(contents).map(parse).collect();
+            drop(turn);
+            Ok(parsed)
+        };
+        let parsed = blocking("parsing an SBOM", parse).await;
+        self.allowance.give_back(excess);
+        parsed
+    }
+
+    /// For each file, the writes of its parts, unless one is missing or can expire, or their length is not that of the file.
+    async fn present_parts(&self, repetitions: &[Repetition]) -> Result<Vec<Option<Vec<Written>>>, Error> {
+        let read = |batch: Vec<&Repetition>| {
+            let files: Vec<_> = batch.iter().map(|it| it.file.clone()).collect();
+            async move {
+                let keys: Vec<_> = files.iter().flat_map(StoredFile::keys).collect();
+                let mut writes = self.ledger.present_writes(&keys, self.read_options).await;
+                // A replica of release 0.3.0 sends the values, which may not fit into one response.
+                if writes.as_ref().is_err_and(quorate_client::Error::is_too_large) {
+                    writes = Ok(vec![None; keys.len()]);
+                }
+                let mut writes = writes?.into_iter();
+                let parts = |file: &StoredFile| {
+                    let own: Vec<_> = writes.by_ref().take(file.keys().count()).collect();
+                    let own: Vec<_> = own
+                        .into_iter()
+                        .map(|it| it.filter(|it| it.expires_at.is_none()))
+                        .collect::<Option<_>>()?;
+                    (own.iter().map(|it| it.value_len as usize).sum::<usize>() == file.size).then_some(own)
+                };
+                Ok::<_, Error>(Vec::from_iter(files.iter().map(parts)))
+            }
+        };
+        // A replica reads each value to see whether it is erased, so the calls are sized by that work.
+        let calls = batches(repetitions.iter().collect(), |it| it.file.size / 16);
+        let calls: Vec<_> = calls.into_iter().map(read).collect();
+        futures::stream::iter(calls).buffered(4 * IN_FLIGHT).try_concat().await
+    }
+}
+
+/// Groups items in order, so that each group fits into a call or has only one item.
+fn batches<T>(items: Vec<T>, bytes_of: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
+    let mut batches: Vec<Vec<T>> = Vec::new();
+    let mut bytes = 0;
+    for item in items {
+        bytes += bytes_of(&item);
+        match batches.last_mut().filter(|batch| bytes <= BYTES_PER_CALL && batch.len() < PARTS_PER_CALL) {
+            Some(batch) => batch.push(item),
+            None => {
+                bytes = bytes_of(&item);
+                batches.push(vec![item]);
+            }
+        }
+    }
+    batches
+}
