@@ -133,6 +133,20 @@ impl Ledger {
         Self { reads: Some(reads.clone()), ..self.clone() }
     }
 
+    /// Returns a handle that records nothing, for a scan that replaces many smaller reads. The caller must
+    /// [record](Ledger::record_read) each part of the result that it uses.
+    #[must_use]
+    pub fn unrecorded(&self) -> Self {
+        Self { reads: None, ..self.clone() }
+    }
+
+    /// Returns a handle whose reads trust their checkpoints only in memory. Call [`Client::flush`] before acting on them, which
+    /// syncs the trust store once for all of them.
+    #[must_use]
+    pub fn until_flush(&self) -> Self {
+        Self { limits: ReadLimits { defers_store: true, ..self.limits }, ..self.clone() }
+    }
+
     /// Returns a handle for the reads that prove a change, which succeed even if their checkpoint cannot be stored.
     pub(crate) fn after_change(&self) -> Self {
         Self { limits: ReadLimits { follows_change: true, ..self.limits }, ..self.clone() }
@@ -161,8 +175,8 @@ impl Ledger {
         })
     }
 
-    /// Every call whose result a later write can change reports here what it asks for.
-    pub(crate) fn record_read(&self, query: impl FnOnce() -> Query) {
+    /// Adds to the reads of a [recording](Ledger::recording) handle. Every call whose result a later write can change does that.
+    pub fn record_read(&self, query: impl FnOnce() -> Query) {
         if let Some(reads) = &self.reads {
             reads.add(query());
         }

@@ -205,6 +205,8 @@ pub(crate) struct ReadLimits {
     pub(crate) ignores_freshness: bool,
     /// Whether the reads prove a change that the cluster has made, so that they must not fail because of the trust store.
     pub(crate) follows_change: bool,
+    /// Whether the caller stores the checkpoint later, by flushing the client.
+    pub(crate) defers_store: bool,
 }
 
 /// The settings of a client that its calls use.

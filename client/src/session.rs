@@ -563,6 +563,9 @@ impl Session {
     async fn save(&self, accepted: &Accepted) -> Result<(), Error> {
         let state = &self.state;
         if accepted.position != ChainPosition::Unlinked {
+            if self.limits.defers_store {
+                return Ok(());
+            }
             let size = accepted.checkpoint.certified.checkpoint().size;
             let saved = state.trust.save(size, state.as_ref(), self.deadline).await;
             return saved.inspect_err(|error| state.keep_evidence(error));

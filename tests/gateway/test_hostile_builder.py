@@ -14,7 +14,8 @@ import pytest
 from harness import http
 from signing import b64
 
-CAP = "ulimit -c 0 -d 524288"
+# Without this setting, jemalloc keeps the address ranges that it has freed, and the limit would count them.
+CAP = "ulimit -c 0 -d 524288; export MALLOC_CONF=retain:false"
 MAX_VALUE, PART, MAX_DOCUMENT = 4 << 20, 512 << 10, 128 << 20
 
 
@@ -55,8 +56,9 @@ class Builder:
 
     def records(self, digest):
         item = self.draw.choice([lambda _: '{"":0}', lambda _: "[]", lambda _: f'"{"x" * 1000}"'])
+        value = self.record(digest, filled('"a":[', item, "]", self.size(MAX_VALUE, MAX_VALUE) - 200))
         for _ in range(self.size(80, 2)):
-            self.put(digest, self.record(digest, filled('"a":[', item, "]", self.size(MAX_VALUE, MAX_VALUE) - 200)))
+            self.put(digest, value)
 
     def aliases(self, digest):
         field, other = self.draw.sample(["known_as", "refers_to"], 2)

@@ -28,6 +28,8 @@ impl Head {
     }
 
     async fn read_once(ledger: &Ledger) -> Result<Self, Error> {
+        // On a busy ledger each response has a newer checkpoint. The gate flushes the client before it allows anything.
+        let ledger = ledger.until_flush();
         let options = ReadOptions::new().linearizable();
         let fresh = match ledger.get(PROBE, options).await?.checkpoint {
             Some(checkpoint) => checkpoint,
@@ -51,4 +53,27 @@ fn name_ledger_if_stale(error: Error, ledger: &Ledger) -> Error {
         return Error::Stale { ledger: ledger.name().to_owned(), age: Duration::from_secs(age_secs) };
     }
     error
+}
+
+#[cfg(test)]
+#[expect(clippy::disallowed_methods, reason = "the test writes a key as another client would")]
+mod tests {
+    use quorate_client::{MemoryTrust, Transaction, TrustStore as _};
+    use quorate_memory::MemoryCluster;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_head_is_stored_only_by_the_flush() {
+        let cluster = MemoryCluster::new();
+        cluster.ledger().await.commit(Transaction::new().put("key", "value")).await.unwrap();
+        let store = Arc::new(MemoryTrust::default());
+        let client = cluster.builder().trust(store.clone()).build().unwrap();
+        let head = Head::read(&client, &client.ledger("default"), Deadline::NEVER).await.unwrap();
+        let head = head.checkpoint.checkpoint();
+        let stored = || store.load(&head.origin).unwrap().map(|note| note.checkpoint().size);
+        assert_eq!(stored(), None);
+        client.flush().await.unwrap();
+        assert_eq!(stored(), Some(head.size));
+    }
 }

@@ -48,7 +48,7 @@ impl RecentWrites {
 
     /// A subscription delivers the transactions and their proofs in one round trip, where a listing takes four.
     async fn read(&mut self, ledger: &Ledger, head: LogIndex) -> Result<(), Error> {
-        let mut deliveries = ledger.subscribe(self.end).without_contents().stream();
+        let mut deliveries = ledger.until_flush().subscribe(self.end).without_contents().stream();
         while let Some(delivery) = deliveries.try_next().await? {
             match delivery {
                 Delivery::Transaction(transaction) => self.push(transaction),

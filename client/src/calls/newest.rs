@@ -62,6 +62,7 @@ impl Ledger {
         // Concurrent calls may have advanced the trusted checkpoint meanwhile.
         survey.session = survey.session.state.begin(None).await?;
         survey.session.limits.follows_change = self.limits.follows_change;
+        survey.session.limits.defers_store = self.limits.defers_store;
         survey.accept_newest(offers.into_iter().flatten().collect()).await
     }
 }

@@ -105,6 +105,7 @@ impl Client {
             consistency: Some(consistency),
             ignores_freshness: true,
             follows_change: false,
+            defers_store: false,
         };
         let (key, options) = (frozen_key(name), ReadOptions::new().timeout(terms.timeout));
         let mut read = system.get(&key, options).await?;

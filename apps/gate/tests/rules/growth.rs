@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use quorate_client::{Client, Revision, Transaction};
 use quorate_gate::{Decision, Gate};
-use quorate_notary::{Claim, Filter, NotarizeOptions, Notary, Retractable, StoredFile, Verdict, store_file};
+use quorate_notary::{
+    Artifacts, Claim, Filter, NotarizeOptions, Notary, Retractable, StoredFile, Verdict, store_file,
+};
 use serde_json::{Value, json};
 
 use crate::support::{COMPONENT, DEFAULTS, Fixture, artifact, decide, statement};
@@ -98,7 +100,7 @@ async fn the_loss_of_an_sbom_that_is_not_read_still_refuses() {
         for damage in 0..3 {
             let fixture = Fixture::new();
             attach(&fixture, "other", &nightly(9, COMPONENT)).await;
-            let listing = Some(listing_of(&fixture, "other").await).filter(|_| is_claimed);
+            let listing = is_claimed.then_some(listing_of(&fixture, "other").await);
             let first = attach_claiming(&fixture, "app", &nightly(0, COMPONENT), listing.as_deref()).await;
             attach_claiming(&fixture, "app", &nightly(1, COMPONENT), listing.as_deref()).await;
             assert_eq!(verdict(&fixture, &fixture.client).await, Verdict::Trusted);
@@ -218,4 +220,31 @@ async fn a_list_reads_the_history_of_an_artifact_once() {
     }
     let bytes = fixture.cluster.bytes_read() - before;
     assert!(pages > 2 && rows == 1 && bytes < 2 * one_check, "{pages} {rows} {bytes} {one_check}");
+}
+
+/// For so many artifacts, the gate lists all attestations and alias entries of the ledger instead of reading those of each.
+#[tokio::test]
+async fn a_write_about_another_artifact_ends_no_cached_decision() {
+    let fixture = Fixture::new();
+    let names: Vec<_> = (0..300).map(|number| format!("app {number}")).collect();
+    let all: Artifacts = names.iter().map(|name| artifact(name).all()[0].clone()).collect::<Vec<_>>().into();
+    fixture.notary.notarize(&all, &NotarizeOptions::default()).await.unwrap();
+    fixture.untrust(COMPONENT).await;
+    let gate = fixture.gate(DEFAULTS);
+    let check = async || {
+        let before = fixture.cluster.bytes_read();
+        let refused = gate.check(&all).await.decisions.iter().filter(|it| !it.refusals.is_empty()).count();
+        (refused, fixture.cluster.bytes_read() - before)
+    };
+    let (_, first) = check().await;
+    fixture.attest("other", PROVENANCE, json!({})).await;
+    let (refused, second) = check().await;
+    assert!(refused == 0 && second < first / 10, "{refused} {first} {second}");
+
+    fixture.attest("app 7", "https://cyclonedx.org/bom", crate::support::sbom(COMPONENT)).await;
+    assert_eq!(check().await.0, 1);
+    let entry = json!({"refers_to": [], "known_as": [COMPONENT]}).to_string();
+    let key = format!("notary/digest/{}", all.all()[8].key());
+    fixture.client.ledger("default").commit(Transaction::new().put(key, entry)).await.unwrap();
+    assert_eq!(check().await.0, 2);
 }

@@ -1,6 +1,6 @@
 //! Writes, reads and verifies the tables of the index.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use quorate_client::{Hash, TreeSize};
 use quorate_core::hash::sha256;
@@ -23,7 +23,7 @@ const TERMS_PER_QUERY: usize = 2_000;
 /// Changes the index during one update. Its methods must be called in a transaction.
 #[derive(Default)]
 pub(crate) struct Writer {
-    written: BTreeSet<Hash>,
+    written: HashSet<Hash>,
     /// The components of outlines that were removed.
     orphans: BTreeSet<Hash>,
 }

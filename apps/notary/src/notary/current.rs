@@ -64,7 +64,10 @@ impl Notary {
                 && let Some(mut all) = self.scan_if_few(prefix, wanted / KEYS_PER_SCANNED_ENTRY, true).await?
             {
                 let scanned = unread.extract_if(.., |key| key.starts_with(prefix));
-                current.entries.extend(scanned.filter_map(|key| all.entries.remove_entry(key)));
+                for key in scanned {
+                    self.ledger.record_read(|| Query::Key(key.clone().into()));
+                    current.entries.extend(all.entries.remove_entry(key));
+                }
                 self.allowance.give_back(all.entries.values().map(footprint).sum());
                 current.checkpoint = newest(current.checkpoint, all.checkpoint);
             }
@@ -125,6 +128,8 @@ impl Notary {
 
     /// Reads every key that was ever written with a prefix, unless there are `limit` or more. If a ledger has far fewer such keys
     /// than are wanted, one complete scan costs less than a proof of absence for each.
+    ///
+    /// The caller must record the part that it uses. Otherwise, every write with that prefix would end all decisions in a gate's cache.
     pub(super) async fn scan_if_few(
         &self,
         prefix: &str,
@@ -134,7 +139,7 @@ impl Notary {
         let page_size = u32::try_from(limit).unwrap_or(PAGE).min(PAGE);
         let query = Query::Prefix(prefix.into());
         let options = self.read_options.max_bytes(MAX_SCANNED_BYTES);
-        let mut scan = self.ledger.scan(query, options).with_absent().page_size(page_size);
+        let mut scan = self.ledger.unrecorded().scan(query, options).with_absent().page_size(page_size);
         if !with_values {
             scan = scan.keys_only();
         }

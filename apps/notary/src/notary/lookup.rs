@@ -196,7 +196,8 @@ impl Lookup {
             self.list_index(MIN_LISTED_KEYS + files.len() * KEYS_PER_SCAN + hashing).await?;
         }
         let mut lengths = OTHER_DIGEST_LENGTHS.to_vec();
-        if let Some(index) = &self.index {
+        if let Some(index) = self.index.as_ref().filter(|_| !files.is_empty()) {
+            self.notary.ledger.record_read(|| Query::Prefix(ATTESTATION.prefix().into()));
             lengths.retain(|length| index.keys().any(|subject| subject.len() == *length));
         }
         let hash =
@@ -260,7 +261,6 @@ impl Lookup {
     }
 
     async fn read(&mut self, Needs { keys, subjects, files, transactions, .. }: Needs) -> Result<(), Error> {
-        // A gate keeps a decision until something that it read changes, so it lists the whole index only if that saves many scans.
         if subjects.len() >= MIN_LISTED_KEYS {
             self.list_index(subjects.len() * KEYS_PER_SCAN).await?;
         }
@@ -346,8 +346,12 @@ impl Notary {
         retractions: &Retractions,
     ) -> Result<Vec<(String, Vec<Bytes>)>, Error> {
         if let Some(index) = index {
-            let listed = |subject| (index.get(&subject).cloned().unwrap_or_default(), subject);
-            return Ok(subjects.into_iter().map(listed).map(|(keys, subject)| (subject, keys)).collect());
+            let listed = |subject: String| {
+                self.ledger.record_read(|| Query::Prefix(Facts::attestation_prefix(&subject).into()));
+                let keys = index.get(&subject).cloned().unwrap_or_default();
+                (subject, keys)
+            };
+            return Ok(subjects.into_iter().map(listed).collect());
         }
         let concurrent = subjects.len().min(CALLS_IN_FLIGHT);
         let list = |subject: String| async move {

@@ -51,8 +51,8 @@ struct Examination<'a> {
 struct Component {
     /// `None` if more must be read.
     review: Option<Arc<Review>>,
-    /// Empty once it is known that they have no documents.
-    identities: Vec<Identity>,
+    /// Whether it is known to have no documents, as most have.
+    is_leaf: bool,
 }
 
 /// A document of a component.
@@ -217,13 +217,17 @@ impl Examination<'_> {
 
     /// The identities of the component at a position in the listings, and their documents.
     fn documents_of_component(&mut self, position: usize) -> (Vec<Identity>, Vec<Document>) {
-        let component = self.components.get_mut(&position).filter(|_| !self.needs.is_too_large());
-        let identities = component.map(|it| std::mem::take(&mut it.identities)).unwrap_or_default();
+        if self.needs.is_too_large() || self.components.get(&position).is_none_or(|it| it.is_leaf) {
+            return Default::default();
+        }
+        // Keeping the identities of all components from their reviews would take a quarter more memory.
+        let component = &self.facts.files.listings.components[position];
+        let mut search = self.facts.view.search(component);
+        self.needs.room.take(search.steps.saturating_mul(footprint::STEP));
+        let identities = search.identities(component);
         let documents = self.documents(&identities, BTreeSet::new());
         self.needs.room.take(documents.len() * footprint::STEP);
-        if let Some(component) = self.components.get_mut(&position).filter(|_| !documents.is_empty()) {
-            component.identities.clone_from(&identities);
-        }
+        self.components.entry(position).and_modify(|it| it.is_leaf = documents.is_empty());
         (identities, documents)
     }
 
@@ -422,12 +426,10 @@ impl Examination<'_> {
         }
         let examined = self.components.entry(position).or_insert_with(|| {
             let component = &facts.files.listings.components[position];
-            let mut search = facts.search(component, needs);
+            let search = facts.search(component, needs);
             // The subject is another name of the artifact, and not a part of it.
-            let identities =
-                if component.is_sbom_subject() { Vec::new() } else { search.identities(component) };
-            needs.room.take(footprint::of_identities(&identities));
-            Component { review: facts.review_of(component, &search, needs).map(Arc::new), identities }
+            let is_leaf = component.is_sbom_subject();
+            Component { review: facts.review_of(component, &search, needs).map(Arc::new), is_leaf }
         });
         examined.review.clone()
     }

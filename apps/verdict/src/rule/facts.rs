@@ -108,7 +108,7 @@ impl Facts {
             self.waiting.insert(key, history);
             return;
         };
-        self.footprint += footprint::KEY;
+        self.footprint += if history.is_empty() { footprint::KEY } else { footprint::ITEM };
         match slot {
             Some(slot) => {
                 self.view.insert_history(slot, &history, retractions);

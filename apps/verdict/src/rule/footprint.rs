@@ -8,8 +8,8 @@ use crate::identity::Identity;
 use crate::predicate::Predicate;
 
 /// The entry of a key in a map, even if the key was never written.
-pub(super) const KEY: usize = 256;
-/// A document in a profile, or a range that covers an artifact.
+pub(super) const KEY: usize = 160;
+/// A key that was written, a document in a profile, or a range that covers an artifact.
 pub(super) const ITEM: usize = 512;
 /// Looking at one alias or range takes time but no memory. Counting it as memory bounds both with one limit.
 pub(super) const STEP: usize = 16;

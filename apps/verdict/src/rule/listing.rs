@@ -139,6 +139,9 @@ mod tests {
         let paths = files.map(|file| file.unwrap().path()).filter(|path| !path.ends_with("README.md"));
         let mut listings: Vec<_> = paths.map(|path| *listing(&fs::read(path).unwrap()).as_bytes()).collect();
         listings.sort_unstable();
-        assert_eq!(sha256(&[listings.as_flattened()]).to_string(), "GOLDEN");
+        assert_eq!(
+            sha256(&[listings.as_flattened()]).to_string(),
+            "844426d936ad8eb13f85035ced8d53bb0d8f8c7fb08690ac8cbbebf9bb7e857a"
+        );
     }
 }

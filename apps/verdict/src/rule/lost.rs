@@ -224,7 +224,7 @@ fn supply<L: LostLog>(log: &L, facts: &mut Facts, needs: Needs) -> Result<(), L:
     let Needs { keys, subjects, files, transactions, .. } = needs;
     // Every write has its authority already, so these are asked for only to name their authors in messages.
     transactions.into_iter().for_each(|index| facts.add_transaction(index, None, Authority::None));
-    let parts = files.iter().flat_map(StoredFile::keys);
+    let parts = files.keys().flat_map(StoredFile::keys);
     let mut histories: BTreeMap<String, Vec<Write>> =
         keys.iter().cloned().chain(parts).map(|key| (key, Vec::new())).collect();
     let mut attestations: BTreeMap<String, BTreeSet<String>> =

@@ -89,9 +89,6 @@ pub fn attached_sboms(
 impl RecordState {
     pub(super) fn new(key: Hash, history: &[Write], retractions: &Retractions) -> Self {
         let mut state = Self { unreadable_retraction: retractions.unreadable, ..Self::default() };
-        if history.is_empty() {
-            return state;
-        }
         let key = key.to_string();
         for write in history {
             if retractions.covers(write.index) {

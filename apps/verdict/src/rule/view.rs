@@ -1,6 +1,7 @@
 //! The records and alias entries that have been read.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use bytes::Bytes;
 use quorate_core::hash::Hash;
@@ -29,10 +30,26 @@ pub enum Stored<'a> {
 /// Records and alias entries, as they were read.
 #[derive(Debug, Default)]
 pub struct View {
-    pub(super) records: BTreeMap<Hash, RecordState>,
+    pub(super) records: Records,
     pub(super) aliases: BTreeMap<Slot, AliasState>,
     /// For each key with an erased value that may have stated a fact, the transaction that wrote it.
     pub(super) lost: BTreeMap<Slot, LogIndex>,
+}
+
+/// The records by key. Most keys that a verdict reads were never written, and those take no state.
+#[derive(Debug, Default)]
+pub(super) struct Records(BTreeMap<Hash, Option<Box<RecordState>>>);
+
+impl Records {
+    /// Returns `None` if the key has not been read.
+    pub(super) fn get(&self, key: &Hash) -> Option<&RecordState> {
+        static UNWRITTEN: LazyLock<RecordState> = LazyLock::new(RecordState::default);
+        self.0.get(key).map(|state| state.as_deref().unwrap_or(&UNWRITTEN))
+    }
+
+    pub(super) fn get_mut(&mut self, key: &Hash) -> Option<&mut RecordState> {
+        self.0.get_mut(key)?.as_deref_mut()
+    }
 }
 
 impl View {
@@ -71,7 +88,8 @@ impl View {
         }
         match slot {
             Slot::Record(digest) => {
-                self.records.insert(digest, RecordState::new(digest, history, retractions));
+                let state = || Box::new(RecordState::new(digest, history, retractions));
+                self.records.0.insert(digest, (!history.is_empty()).then(state));
             }
             Slot::Digest(_) | Slot::Name(_) => {
                 self.aliases.insert(slot, AliasState::new(&key, history, retractions));
