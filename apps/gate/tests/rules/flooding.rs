@@ -135,3 +135,19 @@ async fn the_history_of_the_marker_that_every_check_reads_costs_nothing() {
     assert_eq!(decision.verdict(), Verdict::Trusted);
     assert!(bytes < 300_000, "{bytes}");
 }
+
+#[tokio::test]
+async fn an_sbom_that_is_stated_with_several_sizes_fails_no_check() {
+    let fixture = Fixture::new();
+    fixture.notarize_with_sbom("app").await;
+    let app = artifact("app").all()[0].clone();
+    let mut record = fixture.notary.inspect(app.key()).await.unwrap().record().unwrap();
+    let thief = fixture.cluster.ledger_as("thief").await;
+    for (sizes, expected) in [(1..4, Verdict::Trusted), (4..20, Verdict::Invalid)] {
+        for size in sizes {
+            record.metadata.insert("sbom.size".into(), size.to_string().into());
+            amend(&thief, &app.key(), record.to_bytes()).await;
+        }
+        assert_eq!(verdicts(&fixture.gate(DEFAULTS), &["app"]).await, [expected]);
+    }
+}

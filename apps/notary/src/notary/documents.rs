@@ -25,6 +25,9 @@ const PARTS_PER_CALL: usize = 100;
 /// A document can take a hundred times its length while it is parsed. A longer one than this is parsed alone in the process.
 const PARSED_AT_ONCE: u32 = 512 << 10;
 
+/// A file is read once for each size with which it is stated, so one short record could otherwise cause terabytes of reads.
+const MAX_SIZES: usize = 8;
+
 static PARSING: Semaphore = Semaphore::const_new(PARSED_AT_ONCE as usize);
 
 /// The shortcuts that have been tried.
@@ -49,6 +52,10 @@ impl Documents {
         facts: &mut Facts,
         mut statements: BTreeMap<StoredFile, Statement>,
     ) -> Result<(), Error> {
+        let files: Vec<_> = statements.keys().collect();
+        if files.chunk_by(|one, other| one.sha256 == other.sha256).any(|same| same.len() > MAX_SIZES) {
+            return Err(Error::TooLarge { limit: notary.max_memory });
+        }
         for (file, statement) in &mut statements {
             statement.listing = statement.listing.filter(|_| self.claimed.insert(file.clone()));
         }
@@ -139,35 +146,33 @@ impl Notary {
             file.keys().map(move |key| (position, key, file.size.min(StoredFile::PART_SIZE)))
         });
         let read = |parts: Vec<(usize, String, usize)>| async move {
-            let keys: Vec<_> = parts.iter().map(|(_, key, _)| key.clone()).collect();
-            Ok::<_, Error>((parts, self.get(&keys).await?.1))
+            // A file can be stated with several sizes, and a call must not name a key twice.
+            let keys: BTreeSet<_> = parts.iter().map(|(_, key, _)| key.clone()).collect();
+            Ok::<_, Error>((parts, self.get(&Vec::from_iter(keys)).await?.1))
         };
         let calls: Vec<_> = batches(parts.collect(), |(.., size)| *size).into_iter().map(read).collect();
         let mut calls = futures::stream::iter(calls).buffered(IN_FLIGHT);
         let mut ended = BTreeSet::new();
         let mut excess = 0;
         while ended.len() < files.len()
-            && let Some((parts, mut current)) = calls.try_next().await?
+            && let Some((parts, current)) = calls.try_next().await?
         {
+            let mut taken: usize = current.entries.values().map(footprint).sum();
             for (position, key, size) in parts {
-                let entry = current.entries.remove(&key);
-                let taken = entry.as_ref().map_or(0, footprint);
-                let part = entry.and_then(|entry| entry.value.zip(entry.written));
-                let mut kept = 0;
-                match part.filter(|(part, _)| {
-                    part.value.len() <= StoredFile::PART_SIZE && !ended.contains(&position)
-                }) {
-                    Some((part, written)) => {
-                        // A file is intact even if it is stated with too small a size.
-                        kept = part.value.len().saturating_sub(size);
-                        contents[position].0.extend_from_slice(&part.value);
-                        contents[position].1.push(written);
-                    }
-                    None => drop(ended.insert(position)),
-                }
-                self.allowance.give_back(taken - kept);
-                excess += kept;
+                let part =
+                    current.entries.get(&key).and_then(|entry| entry.value.as_ref().zip(entry.written));
+                let is_usable = part.is_some_and(|(part, _)| part.value.len() <= StoredFile::PART_SIZE);
+                let Some((part, written)) = part.filter(|_| is_usable && !ended.contains(&position)) else {
+                    ended.insert(position);
+                    continue;
+                };
+                // A file is intact even if it is stated with too small a size. The reservation does not cover the rest.
+                let kept = part.value.len().saturating_sub(size).min(taken);
+                (taken, excess) = (taken - kept, excess + kept);
+                contents[position].0.extend_from_slice(&part.value);
+                contents[position].1.push(written);
             }
+            self.allowance.give_back(taken);
         }
         drop(calls);
         let length: usize = contents.iter().map(|(bytes, _)| bytes.len()).max().unwrap_or(0);
@@ -190,19 +195,16 @@ impl Notary {
         let read = |batch: Vec<&Repetition>| {
             let files: Vec<_> = batch.iter().map(|it| it.file.clone()).collect();
             async move {
-                let keys: Vec<_> = files.iter().flat_map(StoredFile::keys).collect();
-                let mut writes = self.ledger.present_writes(&keys, self.read_options).await;
-                // A replica of release 0.3.0 sends the values, which may not fit into one response.
-                if writes.as_ref().is_err_and(quorate_client::Error::is_too_large) {
-                    writes = Ok(vec![None; keys.len()]);
-                }
-                let mut writes = writes?.into_iter();
+                let keys = Vec::from_iter(files.iter().flat_map(StoredFile::keys).collect::<BTreeSet<_>>());
+                let writes = match self.ledger.present_writes(&keys, self.read_options).await {
+                    // A replica of release 0.3.0 sends the values, which may not fit into one response.
+                    Err(error) if error.is_too_large() => Vec::new(),
+                    writes => writes?,
+                };
+                let writes: BTreeMap<_, _> = keys.into_iter().zip(writes).collect();
+                let lasting = |key| (*writes.get(&key)?).filter(|write| write.expires_at.is_none());
                 let parts = |file: &StoredFile| {
-                    let own: Vec<_> = writes.by_ref().take(file.keys().count()).collect();
-                    let own: Vec<_> = own
-                        .into_iter()
-                        .map(|it| it.filter(|it| it.expires_at.is_none()))
-                        .collect::<Option<_>>()?;
+                    let own: Vec<_> = file.keys().map(lasting).collect::<Option<_>>()?;
                     (own.iter().map(|it| it.value_len as usize).sum::<usize>() == file.size).then_some(own)
                 };
                 Ok::<_, Error>(Vec::from_iter(files.iter().map(parts)))
