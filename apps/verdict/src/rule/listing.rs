@@ -97,8 +97,6 @@ fn hash_of(component: &Artifact) -> Hash {
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use serde_json::{Value, json};
 
     use super::*;
@@ -135,9 +133,24 @@ mod tests {
     /// If this fails, change [`LISTING`] together with the expected hash.
     #[test]
     fn the_listings_of_real_sboms_keep_their_meaning() {
-        let files = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/sboms/image")).unwrap();
-        let paths = files.map(|file| file.unwrap().path()).filter(|path| !path.ends_with("README.md"));
-        let mut listings: Vec<_> = paths.map(|path| *listing(&fs::read(path).unwrap()).as_bytes()).collect();
+        macro_rules! listings {
+            ($($name:literal),*) => { [$(*listing(include_bytes!(concat!("../../tests/sboms/image/", $name))).as_bytes()),*] };
+        }
+        let mut listings = listings!(
+            "syft.cdx.json",
+            "syft.cdx.xml",
+            "syft.github.json",
+            "syft.json",
+            "syft.purls",
+            "syft.spdx",
+            "syft.spdx.json",
+            "trivy.cdx.json",
+            "trivy.cosign-vuln.json",
+            "trivy.github.json",
+            "trivy.json",
+            "trivy.spdx",
+            "trivy.spdx.json"
+        );
         listings.sort_unstable();
         assert_eq!(
             sha256(&[listings.as_flattened()]).to_string(),
