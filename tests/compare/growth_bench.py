@@ -136,7 +136,8 @@ class Bench:
 
     def put_all(self, values: dict[str, str]) -> None:
         """Writes as few transactions as the limits allow."""
-        writes, size = [], 0
+        writes: list[dict[str, dict[str, str]]] = []
+        size = 0
         for key, value in values.items():
             if len(writes) == 1_000 or (writes and size + len(value) > 500_000):
                 self.api("POST", "transactions", {"writes": writes})

@@ -1,5 +1,6 @@
 """Times the main features through each interface, at a usual size and at ten times that, for tests/compare/growth."""
 
+import functools
 import itertools
 import json
 import pathlib
@@ -47,7 +48,7 @@ def listings(bench: Bench, factor: int, go: pathlib.Path) -> None:
         for name, cost in (("command line", bench.command(job, *words)), ("Go", bench.command(job, words[-1], program=go))):
             expect(f"the items of {job} through {name}", cost.output.count(mark), size)
             bench.report(f"{job}: {name}", size, unit, cost)
-        cost = bench.requests(lambda path=path: pages(bench, path))
+        cost = bench.requests(functools.partial(pages, bench, path))
         expect(f"the items of {job} through the JSON API", cost.json(), size)
         bench.report(f"{job}: JSON API", size, unit, cost)
 
@@ -65,7 +66,7 @@ def artifacts(bench: Bench, factor: int, go: pathlib.Path) -> None:
                               ("authenticate, untrusted", 4, "untrusted")):
         operation = job.partition(",")[0]
         bench.report(f"{job}: command line", size, "artifacts", bench.command(operation, "--hashes", "-", given=hashes, code=code))
-        cost = bench.requests(lambda operation=operation: post(operation))
+        cost = bench.requests(functools.partial(post, operation))
         expect(f"the statuses after {job}", cost.json(), [status] * size)
         bench.report(f"{job}: JSON API", size, "artifacts", cost)
     listed = bench.command("list")
