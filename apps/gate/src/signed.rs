@@ -168,7 +168,7 @@ fn next_wave<'a, 'b>(pending: &mut Vec<&'a Candidate<'b>>, limit: usize) -> Vec<
 }
 
 fn footprint(candidates: &[&Candidate<'_>]) -> usize {
-    candidates.iter().map(|it| (COPIES * it.size).min(StoredFile::MAX_CHECKED_SIZE)).sum()
+    candidates.iter().map(|it| it.size.saturating_mul(COPIES).min(StoredFile::MAX_CHECKED_SIZE)).sum()
 }
 
 fn signer(signer: &quorate_sigstore::Signer) -> Signer {
