@@ -70,12 +70,6 @@ pub(crate) fn unsigned_among<'a>(
     format!("; {} wrote without a signature, which confers no trust", Vec::from_iter(names).join(" and "))
 }
 
-/// What the transaction of a receipt put under a key, if that is shown.
-pub fn value_in<'a>(receipt: &'a VerifiedReceipt, key: &[u8]) -> Option<&'a [u8]> {
-    let VerifiedReceipt::Transaction(receipt) = receipt else { return None };
-    Some(&receipt.transaction().operation_on(key)?.contents()?.value)
-}
-
 /// Who signed the transaction of a receipt; `None` if nobody did, or if it is a receipt of state.
 pub fn signer_of(receipt: &VerifiedReceipt) -> Result<Option<Signer>, AuthorshipError> {
     let VerifiedReceipt::Transaction(receipt) = receipt else { return Ok(None) };
