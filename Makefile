@@ -143,7 +143,7 @@ demo: setup
 
 gate-demo: setup-tests
 	tools/dev-cargo build --locked --workspace --bin quorate --example notarize
-	QUORATE_NO_SKIP=1 tests/gateway/run $(DEBUG)/quorate --capture=no test_scenario.py
+	QUORATE_NO_SKIP=1 tests/scenarios/run $(DEBUG)/quorate --capture=no test_scenario.py
 
 monitoring: build-all
 	tools/monitoring/generate.py $(DEBUG)/quorate deploy/monitoring
@@ -242,7 +242,7 @@ integration: setup-tests build-all
 	$(INTEGRATION) $(addprefix --skip ,$(INTEROP_MODULES))
 
 gateway-basic: build-all
-	tests/gateway/run $(DEBUG)/quorate --basic
+	tests/scenarios/run $(DEBUG)/quorate --basic
 
 # With the options of `lint`, so that no dependency is checked again.
 lint-client: setup
@@ -294,13 +294,13 @@ GATEWAY_SLOW := test_second_year.py test_trail_rotations.py
 gateway: gateway-main gateway-slow
 
 gateway-tools: setup-tests build-all
-	tests/gateway/run $(DEBUG)/quorate --collect-only --quiet
+	tests/scenarios/run $(DEBUG)/quorate --collect-only --quiet
 
 gateway-main: gateway-tools
-	tests/gateway/run $(DEBUG)/quorate $(addprefix --ignore ,$(GATEWAY_SLOW))
+	tests/scenarios/run $(DEBUG)/quorate $(addprefix --ignore ,$(GATEWAY_SLOW))
 
 gateway-slow: gateway-tools
-	tests/gateway/run $(DEBUG)/quorate $(GATEWAY_SLOW)
+	tests/scenarios/run $(DEBUG)/quorate $(GATEWAY_SLOW)
 
 python: build-all
 	client/python/check $(DEBUG)/quorate
@@ -382,19 +382,19 @@ upgrade-test: build-all
 	QUORATE_PREVIOUS_BIN=$(PREVIOUS_BINARY) $(TEST) --test cluster -- --nocapture upgrade::a_rolling_upgrade
 
 admission-matrix: setup-tests build-all
-	tests/gateway/run $(DEBUG)/quorate --capture=no test_admission_exits.py --long
+	tests/scenarios/run $(DEBUG)/quorate --capture=no test_admission_exits.py --long
 
 gateway-long: setup-tests build-tools
-	tests/gateway/run $(QUORATE) --long
+	tests/scenarios/run $(QUORATE) --long
 
 second-year: setup-tests build-all
-	QUORATE_NO_SKIP=1 QUORATE_SEEDS='$(ORDERS)' tests/gateway/run $(DEBUG)/quorate --capture=no test_second_year.py
+	QUORATE_NO_SKIP=1 QUORATE_SEEDS='$(ORDERS)' tests/scenarios/run $(DEBUG)/quorate --capture=no test_second_year.py
 
 follower-model:
 	QUORATE_FOLLOWER_SEEDS=0..20000 $(TEST) --lib -- --include-ignored file::model
 
 trail-rotations: setup-tests build-tools
-	QUORATE_ROTATIONS=84 QUORATE_SEED=$(SEED) tests/gateway/run $(QUORATE) --capture=no test_trail_rotations.py
+	QUORATE_ROTATIONS=84 QUORATE_SEED=$(SEED) tests/scenarios/run $(QUORATE) --capture=no test_trail_rotations.py
 
 fuzz-short: setup
 	tests/fuzz/run short
@@ -444,7 +444,7 @@ rotation: build-examples
 	QUORATE_BIN=$(QUORATE) $(RELEASE)/examples/rotation --rotations $(ROTATIONS) --entries $(ENTRIES)
 
 hostile-builder: setup-tests build
-	QUORATE_NO_SKIP=1 QUORATE_SEEDS='1 2 3' tests/gateway/run $(QUORATE) test_hostile_builder.py
+	QUORATE_NO_SKIP=1 QUORATE_SEEDS='1 2 3' tests/scenarios/run $(QUORATE) test_hostile_builder.py
 
 hostile: build-examples
 	QUORATE_BIN=$(QUORATE) $(RELEASE)/examples/hostile --seconds $(SECONDS_OF_INPUT) --seed $(SEED)
@@ -501,7 +501,7 @@ compare-go: build
 	tests/compare/go-client --quorate $(QUORATE)
 
 gate-figures: setup-tests build
-	tests/gateway/run $(QUORATE) --capture=no bench_gates.py bench_admission.py
+	tests/scenarios/run $(QUORATE) --capture=no bench_gates.py bench_admission.py
 
 event-figures: build
 	tests/compare/append --quorate $(QUORATE)

@@ -99,7 +99,7 @@ def operator(world):
 
 
 def admission(world):
-    """The chart's Pods with the manual's values. tests/gateway covers the rules, with a registry."""
+    """The chart's Pods with the manual's values. tests/scenarios covers the rules, with a registry."""
     install_operator(world)
     cluster = Cluster(world, "gated", "gated")
     values = (world.root / "docs/admission.md").read_text().split("```yaml\n")[1].split("```")[0]

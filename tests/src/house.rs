@@ -17,7 +17,7 @@ struct Fence {
 /// Libraries that are used in a few places only (ARCHITECTURE.md, "Layers").
 const FENCES: &[Fence] = &[
     Fence { library: "rocksdb", allowed: &["node/store/"] },
-    Fence { library: "axum", allowed: &["apps/gateway/"] },
+    Fence { library: "axum", allowed: &["gateway/"] },
     Fence { library: "openraft", allowed: &["node/src/consensus/"] },
     Fence {
         library: "tonic",
@@ -38,7 +38,7 @@ const FENCES: &[Fence] = &[
 
 /// Packages without runtime, input, output, clock and randomness.
 const PURE: &[&str] =
-    &["core/", "ledger/", "client/verifier/", "foundation/keys/", "apps/notary/versions/", "apps/verdict/"];
+    &["core/", "ledger/", "client/verifier/", "foundation/keys/", "supply-chain/versions/", "supply-chain/verdict/"];
 
 /// The calls that create or name a file. Product code leaves them to `quorate-files`, which makes files private and durable.
 const CREATING: &[&str] = &[

@@ -7,19 +7,19 @@ const LAYERS: &[&[&str]] = &[
     &["core/", "proto/", "ledger/"],
     &["foundation/"],
     &["archive/"],
-    &["client/", "node/"],
-    &["apps/verdict/", "apps/notary/", "apps/sigstore/", "apps/gate/"],
-    &["apps/"],
+    &["node/"],
+    &["client/"],
+    &["supply-chain/"],
+    &["records/"],
+    &["operations/"],
+    &["gateway/"],
     &["cli/", "deploy/operator/", "client/python/", "client/web/"],
     &["tests/", "jepsen/"],
 ];
 
 /// Directories whose packages may be used only from the listed ones.
-const USED_ONLY_BY: &[(&str, &[&str])] = &[
-    ("node/", &["node/", "cli/", "tests/", "jepsen/"]),
-    ("node/store/", &["node/", "tests/", "jepsen/"]),
-    ("client/", &["client/", "apps/", "cli/", "deploy/", "tests/", "jepsen/"]),
-];
+const USED_ONLY_BY: &[(&str, &[&str])] =
+    &[("node/", &["node/", "cli/", "tests/", "jepsen/"]), ("node/store/", &["node/", "tests/", "jepsen/"])];
 
 /// Packages that must stay independent of the rest, with all that they may use.
 const USES_ONLY: &[(&str, &[&str])] = &[
@@ -27,11 +27,14 @@ const USES_ONLY: &[(&str, &[&str])] = &[
     ("proto/", &["core/"]),
     ("ledger/", &["core/"]),
     ("foundation/keys/", &[]),
-    ("apps/notary/versions/", &[]),
-    ("apps/verdict/", &["core/", "foundation/keys/", "apps/notary/versions/"]),
+    ("supply-chain/versions/", &[]),
+    ("supply-chain/verdict/", &["core/", "foundation/keys/", "supply-chain/versions/"]),
     ("archive/verify-export/", &["core/"]),
     ("client/verifier/", &["core/", "proto/"]),
-    ("client/web/wasm/", &["core/", "proto/", "foundation/keys/", "client/verifier/", "apps/verdict/"]),
+    (
+        "client/web/wasm/",
+        &["core/", "proto/", "foundation/keys/", "client/verifier/", "supply-chain/verdict/"],
+    ),
     ("tests/model/", &["core/"]),
     // The checker of histories must not share code with the node that it checks.
     ("jepsen/", &["core/", "client/", "tests/", "foundation/time/"]),

@@ -1,5 +1,5 @@
 //! Events from arguments, pipes and files are stored once and in order, through crashes, outages and rotations.
-//! The scenarios that need no process are in `apps/events/tests/rules`.
+//! The scenarios that need no process are in `records/trail/events/tests/rules`.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;

@@ -125,9 +125,9 @@ impl Drop for Machine {
 
 /// Pages whose blocks other tests run, and those tests.
 const RUN_ELSEWHERE: &[(&str, &str)] = &[
-    ("docs/sigstore.md", "tests/gateway/test_server.py"),
-    ("docs/attestations.md", "tests/gateway/test_server.py"),
-    ("docs/http-api.md", "tests/gateway/test_server.py"),
+    ("docs/sigstore.md", "tests/scenarios/test_server.py"),
+    ("docs/attestations.md", "tests/scenarios/test_server.py"),
+    ("docs/http-api.md", "tests/scenarios/test_server.py"),
     ("docs/go.md", "client/go/manual_test.go"),
     ("docs/sql.md", "tests/tests/sql.rs"),
     ("docs/notarizing.md", "tests/tests/notarizing.rs"),

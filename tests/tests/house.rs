@@ -109,9 +109,13 @@ fn a_planted_dependency_against_the_layers_is_found() {
         ("client", "quorate-node"),
         ("node", "quorate-client"),
         ("cli", "quorate-store"),
-        ("apps/audit", "quorate-node"),
-        ("apps/notary", "quorate-gateway"),
-        ("apps/gate", "quorate-memory"),
+        ("operations/audit", "quorate-node"),
+        ("supply-chain/notary", "quorate-gateway"),
+        ("supply-chain/gate", "quorate-memory"),
+        ("supply-chain/notary", "quorate-trail"),
+        ("records/sql", "quorate-admin"),
+        ("operations/admin", "quorate-gateway"),
+        ("gateway", "quorate-cli"),
         ("foundation/net", "quorate-client"),
         ("client/verifier", "quorate-time"),
     ] {
@@ -138,9 +142,9 @@ fn every_package_takes_the_lints_of_its_workspace() {
 
 #[test]
 fn the_applications_have_all_the_clippy_settings_of_the_workspace() {
-    let applications = read("apps/clippy.toml");
+    let applications = read("supply-chain/clippy.toml");
     for line in read("clippy.toml").lines() {
-        assert!(applications.contains(line), "apps/clippy.toml lacks {line}");
+        assert!(applications.contains(line), "supply-chain/clippy.toml lacks {line}");
     }
 }
 

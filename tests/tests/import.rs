@@ -1,5 +1,5 @@
 //! `quorate import`: what a source holds arrives once, however often the command is run or killed; a changed source is refused.
-//! The scenarios that need no process are in `apps/import/tests/rules`.
+//! The scenarios that need no process are in `records/import/tests/rules`.
 
 mod qldb;
 mod support;

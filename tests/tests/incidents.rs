@@ -1,4 +1,4 @@
-//! The incidents of docs/incidents.md, and what `untrust` says if it stops nothing. `apps/mirror/tests/rules` tests the search itself.
+//! The incidents of docs/incidents.md, and what `untrust` says if it stops nothing. `records/sql/tests/rules` tests the search itself.
 
 use std::fs;
 

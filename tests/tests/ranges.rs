@@ -1,4 +1,4 @@
-//! Reads by time, and time ranges that are exported from a cluster and verified without it. `apps/range` tests the
+//! Reads by time, and time ranges that are exported from a cluster and verified without it. `records/trail/export` tests the
 //! bounds of a range, its rows and every check of the verifier.
 
 use std::fs;
@@ -85,7 +85,7 @@ async fn a_ledger_is_read_by_time_and_its_ranges_verify_offline() {
     files_verify_until_they_are_changed(&shell, &range, &writes);
 }
 
-/// `apps/range` plants the faults that need no archive and no command line.
+/// `records/trail/export` plants the faults that need no archive and no command line.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_range_of_a_trail_includes_its_archives() {
     let mut cluster = Cluster::start(1);

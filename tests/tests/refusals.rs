@@ -1,5 +1,5 @@
 //! A refusal stays until a notary lifts it, and the command line says why. These tests need real access control;
-//! `apps/notary/tests/rules` tests the rule itself.
+//! `supply-chain/notary/tests/rules` tests the rule itself.
 
 use quorate_tests::{cluster::Cluster, shell::Shell};
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! Bulk erasure removes exactly the selected values, and nothing without confirmation. `apps/admin/tests/rules` tests the
+//! Bulk erasure removes exactly the selected values, and nothing without confirmation. `operations/admin/tests/rules` tests the
 //! plans themselves.
 
 use std::{collections::BTreeSet, fs};

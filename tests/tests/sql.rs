@@ -1,4 +1,4 @@
-//! SQL over a verified copy, as docs/sql.md describes it. `apps/mirror/tests/rules` tests the contents of an SQLite copy and its
+//! SQL over a verified copy, as docs/sql.md describes it. `records/sql/tests/rules` tests the contents of an SQLite copy and its
 //! verification.
 
 mod postgres;
@@ -27,7 +27,7 @@ fn rows(shell: &Shell, query: &str) -> Value {
 #[test]
 fn the_commands_of_the_page_work() {
     let cluster = Cluster::start(1);
-    let shell = Shell::of(&cluster).with("SBOMS", house::root().join("apps/verdict/tests/sboms"));
+    let shell = Shell::of(&cluster).with("SBOMS", house::root().join("supply-chain/verdict/tests/sboms"));
     run(&shell, 0, r#"echo app > app.tar.gz && cp "$SBOMS"/app.cdx.json ."#);
     let page = fs::read_to_string(house::root().join("docs/sql.md")).unwrap().replace("\\\n", "");
     let blocks = code_lines(&page).into_iter().filter(|(kind, _)| *kind == "sh");
@@ -100,7 +100,7 @@ async fn a_copy_follows_only_its_own_ledger_even_into_a_restored_cluster() {
     let ran = run(&shell, 10, "quorate sql -l other --database ~/copy.db 'SELECT 1'");
     assert!(ran.stderr.contains("is not a prefix"), "{}", ran.stderr);
 
-    let sbom = house::root().join("apps/verdict/tests/sboms/app.cdx.json");
+    let sbom = house::root().join("supply-chain/verdict/tests/sboms/app.cdx.json");
     run(
         &shell.clone().with("SBOM", sbom),
         0,

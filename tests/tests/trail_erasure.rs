@@ -1,4 +1,4 @@
-//! What is erased in a trail leaves its nodes and archives, and stays erased through a restore. `apps/admin/tests/rules` tests the selection.
+//! What is erased in a trail leaves its nodes and archives, and stays erased through a restore. `operations/admin/tests/rules` tests the selection.
 
 use std::{fs, process::Command, time::Duration};
 

@@ -1,4 +1,4 @@
-//! An untrusted artifact never passes, as docs/verdicts.md describes. `apps/notary/tests/rules` tests the rules themselves.
+//! An untrusted artifact never passes, as docs/verdicts.md describes. `supply-chain/notary/tests/rules` tests the rules themselves.
 
 use std::{fs, time::Duration};
 

@@ -15,7 +15,7 @@ from pathlib import Path
 from cluster import Cluster, put_over_http, until
 
 SHIPPED = Path(__file__).resolve().parents[2] / "deploy/monitoring"
-# These need a Kubernetes API server. tests/gateway/test_admission.py checks their names and labels.
+# These need a Kubernetes API server. tests/scenarios/test_admission.py checks their names and labels.
 ADMISSION = re.compile(r'quorate_gateway_(admissions|flagged_pods|break_glass|recheck)|interface="admission"')
 
 

@@ -4,7 +4,7 @@ import type { Client, Ledger } from '../src/index.js'
 import type { Relay } from '../src/relay.js'
 import { type Child, h } from './dom.js'
 
-/** From whoever serves the page (`apps/gateway/src/console`). */
+/** From whoever serves the page (`gateway/src/console`). */
 export interface Config {
   source: 'node' | 'user' | 'file'
   policy: string

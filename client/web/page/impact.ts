@@ -15,7 +15,7 @@ import { ranges, subjectForm } from './incidents.js'
 import { card, count, later, listing, number, pill, reason } from './parts.js'
 import { headline } from './verdict.js'
 
-/** The parts of `Impact` in `apps/mirror` that the page uses. Not verified. */
+/** The parts of `Impact` in `records/sql` that the page uses. Not verified. */
 interface Report {
   artifacts: Affected[]
   unreadable: { name: string | null; digest: string; problem: string }[]
@@ -33,7 +33,7 @@ interface Affected {
 
 type Reported = { advisory: string | null; index: string | null }
 
-/** As in `apps/gateway/src/console/impact.rs`. */
+/** As in `gateway/src/console/impact.rs`. */
 type Reply = { impact: Report; size: number } | { copied: number; size: number }
 
 const CHECKS_AT_ONCE = 5

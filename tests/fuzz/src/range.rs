@@ -7,16 +7,16 @@ use quorate_range::{Scope, Streams, verify, verify_scope};
 
 use crate::target::Target;
 
-const POLICY: &[u8] = include_bytes!("../../../apps/range/vectors/range.policy");
-const CSV: &[u8] = include_bytes!("../../../apps/range/vectors/range.csv");
-const JSON_LINES: &[u8] = include_bytes!("../../../apps/range/vectors/range.jsonl");
-const PROOF: &[u8] = include_bytes!("../../../apps/range/vectors/range.proof");
-const TRAIL_POLICY: &[u8] = include_bytes!("../../../apps/range/vectors/trail.policy");
-const TRAIL_CSV: &[u8] = include_bytes!("../../../apps/range/vectors/trail.csv");
-const TRAIL_PROOF: &[u8] = include_bytes!("../../../apps/range/vectors/trail.proof");
-const STREAMS_POLICY: &[u8] = include_bytes!("../../../apps/range/vectors/streams.policy");
-const STREAMS_CSV: &[u8] = include_bytes!("../../../apps/range/vectors/streams.csv");
-const STREAMS_PROOF: &[u8] = include_bytes!("../../../apps/range/vectors/streams.proof");
+const POLICY: &[u8] = include_bytes!("../../../records/trail/export/vectors/range.policy");
+const CSV: &[u8] = include_bytes!("../../../records/trail/export/vectors/range.csv");
+const JSON_LINES: &[u8] = include_bytes!("../../../records/trail/export/vectors/range.jsonl");
+const PROOF: &[u8] = include_bytes!("../../../records/trail/export/vectors/range.proof");
+const TRAIL_POLICY: &[u8] = include_bytes!("../../../records/trail/export/vectors/trail.policy");
+const TRAIL_CSV: &[u8] = include_bytes!("../../../records/trail/export/vectors/trail.csv");
+const TRAIL_PROOF: &[u8] = include_bytes!("../../../records/trail/export/vectors/trail.proof");
+const STREAMS_POLICY: &[u8] = include_bytes!("../../../records/trail/export/vectors/streams.policy");
+const STREAMS_CSV: &[u8] = include_bytes!("../../../records/trail/export/vectors/streams.csv");
+const STREAMS_PROOF: &[u8] = include_bytes!("../../../records/trail/export/vectors/streams.proof");
 /// The commit times of the stream's writes on either side of that range.
 const STREAMS_NEIGHBOURS: [u64; 2] = [1_799_409_042_864_878, 1_799_409_043_492_066];
 

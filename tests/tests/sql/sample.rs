@@ -1,6 +1,6 @@
 //! A ledger with every kind of row, queries with their results, and modifications that verification must find.
 //!
-//! The tests of SQLite (`apps/mirror/tests/rules`) write the same ledger, and use the same files of queries and modifications.
+//! The tests of SQLite (`records/sql/tests/rules`) write the same ledger, and use the same files of queries and modifications.
 
 use quorate_client::{Client, Ledger, Micros, PutOptions, Revision, Transaction};
 use quorate_tests::{clock, cluster::Cluster, house, shell::Shell};
@@ -40,7 +40,7 @@ pub(super) async fn write(shell: &Shell, ledger: &Ledger, mut copy: impl FnMut()
     let people = || (0..300).rev().map(|number| format!("events/people/{number:03}"));
     let secret = format!(r#"{{"user": "{SECRET}", "padding": "{}"}}"#, "x".repeat(200));
     commit(people().fold(Transaction::new(), |all, key| all.put(key, secret.clone()))).await;
-    let shell = shell.clone().with("SBOM", house::root().join("apps/verdict/tests/sboms/app.cdx.json"));
+    let shell = shell.clone().with("SBOM", house::root().join("supply-chain/verdict/tests/sboms/app.cdx.json"));
     run(&shell, 0, r#"echo app > app && quorate notarize app --sbom "$SBOM""#);
     copy();
     let second = Transaction::new().put("changed", "new").delete("deleted").put(&b"\xff"[..], "text");
@@ -53,10 +53,10 @@ pub(super) async fn write(shell: &Shell, ledger: &Ledger, mut copy: impl FnMut()
 }
 
 pub(super) fn read(file: &str) -> String {
-    std::fs::read_to_string(house::root().join("apps/mirror/tests/sample").join(file)).unwrap()
+    std::fs::read_to_string(house::root().join("records/sql/tests/sample").join(file)).unwrap()
 }
 
-/// The statements in a file of `apps/mirror/tests/sample`, each with its result or with words of the expected finding.
+/// The statements in a file of `records/sql/tests/sample`, each with its result or with words of the expected finding.
 pub(super) fn cases(file: &str) -> Vec<(String, String)> {
     let text = read(file);
     let cases = text.lines().map(|line| line.split_once(" => ").unwrap());
