@@ -5,8 +5,7 @@ use std::{env, error::Error, fs, io::ErrorKind, path::PathBuf};
 fn main() -> Result<(), Box<dyn Error>> {
     // The folder is in the repository: cargo takes a path that is missing for one that has changed, at every build.
     // `cargo install --git` has a checkout of its own, and is told where the page is.
-    let built =
-        PathBuf::from(env::var_os("QUORATE_PAGE").unwrap_or_else(|| "../client/web/embedded".into()));
+    let built = PathBuf::from(env::var_os("QUORATE_PAGE").unwrap_or_else(|| "../client/web/embedded".into()));
     println!("cargo:rerun-if-env-changed=QUORATE_PAGE");
     println!("cargo:rerun-if-changed={}", built.display());
     let out = PathBuf::from(env::var("OUT_DIR")?);

@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use quorate_files::{Draft, Readers};
+use quorate_base::files::{Draft, Readers};
 
 use crate::{error::ArchiveError, storage::Item};
 
@@ -88,22 +88,25 @@ pub(crate) fn holds(path: &Path, bytes: &[u8]) -> Result<bool, ArchiveError> {
 
 /// Creates a private directory and its parents, durably.
 pub(crate) fn create_dir(path: &Path) -> Result<(), ArchiveError> {
-    quorate_files::create_dir(path, Readers::Owner).map_err(ArchiveError::io("create", path))
+    quorate_base::files::create_dir(path, Readers::Owner).map_err(ArchiveError::io("create", path))
 }
 
 /// Creates or truncates a private file. Nothing is synced.
 pub(crate) fn create(path: &Path) -> Result<File, ArchiveError> {
-    quorate_files::options(Readers::Owner).truncate(true).open(path).map_err(ArchiveError::io("create", path))
+    quorate_base::files::options(Readers::Owner)
+        .truncate(true)
+        .open(path)
+        .map_err(ArchiveError::io("create", path))
 }
 
 /// Makes the name of a file or directory durable.
 pub(crate) fn sync_parent(path: &Path) -> Result<(), ArchiveError> {
-    quorate_files::sync_parent(path).map_err(ArchiveError::io("sync the directory of", path))
+    quorate_base::files::sync_parent(path).map_err(ArchiveError::io("sync the directory of", path))
 }
 
 /// Makes a file, or the entries of a directory, durable.
 pub(crate) fn sync(path: &Path) -> Result<(), ArchiveError> {
-    quorate_files::sync(path).map_err(ArchiveError::io("sync", path))
+    quorate_base::files::sync(path).map_err(ArchiveError::io("sync", path))
 }
 
 /// Makes a directory durable, with its name and everything in it.

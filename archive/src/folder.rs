@@ -122,9 +122,9 @@ impl Storage for Folder {
     fn lock(&self, name: &str) -> Result<Box<dyn Send + Sync>, ArchiveError> {
         durable::create_dir(&self.dir)?;
         // Release 0.3.0 left this directory to the umask. It may be missing, or on a file system without modes.
-        quorate_files::hide(&self.path(LEDGERS)).ok();
+        quorate_base::files::hide(&self.path(LEDGERS)).ok();
         let path = self.path(name);
-        let file = quorate_files::options(quorate_files::Readers::Owner).open(&path);
+        let file = quorate_base::files::options(quorate_base::files::Readers::Owner).open(&path);
         let file = file.map_err(ArchiveError::io("open", &path))?;
         match file.try_lock() {
             Ok(()) => Ok(Box::new(file)),

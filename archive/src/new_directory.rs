@@ -70,11 +70,12 @@ impl NewDirectory {
             return Err(ArchiveError::io("finish", place)(io::ErrorKind::Interrupted.into()));
         }
         if !place.exists() {
-            return quorate_files::rename(&making, &place).map_err(ArchiveError::io("rename", &making));
+            return quorate_base::files::rename(&making, &place).map_err(ArchiveError::io("rename", &making));
         }
         for item in durable::list(&making)? {
             let from = making.join(&item.name);
-            quorate_files::rename(&from, &place.join(&item.name)).map_err(ArchiveError::io("move", &from))?;
+            quorate_base::files::rename(&from, &place.join(&item.name))
+                .map_err(ArchiveError::io("move", &from))?;
         }
         fs::remove_dir(&making).map_err(ArchiveError::io("remove", &making))?;
         durable::sync(&place)

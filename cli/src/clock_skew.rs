@@ -1,7 +1,7 @@
 //! Explains a failure whose cause is this machine's clock.
 
+use quorate_base::time::{clock, rfc3339_secs};
 use quorate_core::position::Micros;
-use quorate_time::{clock, rfc3339_secs};
 
 /// Clocks that differ by less are no reason for a failure.
 const SUSPICIOUS_S: u64 = 10;

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use indicatif::ProgressBar;
+use quorate_base::time::rfc3339;
 use quorate_client::{CheckpointOptions, Micros};
 use quorate_context::ContextError;
 use quorate_mirror::{Coverage, Mirror, Snapshot, Source, Target, Updated, Verified};
-use quorate_time::rfc3339;
 use serde::Serialize;
 
 use crate::args::{ArchiveArgs, TrailArgs, parse_since};

@@ -1,8 +1,8 @@
 //! Keeps a login with a token alive while a command runs, and explains why one has expired.
 
+use quorate_base::time::clock;
 use quorate_client::{ClientBuilder, Error};
 use quorate_context::login::{Expired, LoginError, Renewal};
-use quorate_time::clock;
 
 use crate::args::Global;
 use crate::error::CliError;

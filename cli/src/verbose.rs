@@ -8,9 +8,9 @@ use std::sync::OnceLock;
 
 use clap::ArgMatches;
 use clap::parser::ValueSource;
+use quorate_base::time::clock::Stopwatch;
 use quorate_client::ClientBuilder;
 use quorate_context::{Context, contexts_file, identity};
-use quorate_time::clock::Stopwatch;
 
 use crate::args::Global;
 use crate::output::Output;

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
+use quorate_base::time::clock::Stopwatch;
 use quorate_core::block::BlockPublicKey;
 use quorate_core::epochs::Member;
 use quorate_core::evidence::{Evidence, NodeKeys};
@@ -17,7 +18,6 @@ use quorate_core::note::NoteSignature;
 use quorate_core::policy::{Policy, PolicyError};
 use quorate_core::position::NodeId;
 use quorate_proto::v1;
-use quorate_time::clock::Stopwatch;
 use tokio::task::JoinHandle;
 
 use crate::error::TrustError;

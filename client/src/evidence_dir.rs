@@ -7,9 +7,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use quorate_base::files::Readers;
 use quorate_core::evidence::Evidence;
 use quorate_core::hash::sha256;
-use quorate_files::Readers;
 
 /// Hexadecimal digits of the hash in the name of a file.
 const NAME_DIGITS: usize = 16;
@@ -40,8 +40,8 @@ impl EvidenceDir {
         if path.try_exists()? {
             return Ok(path);
         }
-        quorate_files::create_dir(&self.0, Readers::Owner)?;
-        quorate_files::replace(&path, format!("{json}\n").as_bytes(), Readers::Owner)?;
+        quorate_base::files::create_dir(&self.0, Readers::Owner)?;
+        quorate_base::files::replace(&path, format!("{json}\n").as_bytes(), Readers::Owner)?;
         Ok(path)
     }
 }

@@ -4,10 +4,10 @@
 
 use std::fmt;
 
+use quorate_base::time::expiry::CredentialKind;
+use quorate_base::time::rfc3339_secs;
 use quorate_core::hash::Hash;
 use quorate_core::position::Micros;
-use quorate_time::expiry::CredentialKind;
-use quorate_time::rfc3339_secs;
 
 /// A credential that should be replaced now. Its `Display` form says what expires and when.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -8,8 +8,8 @@ use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
+use quorate_base::files::{Draft, Readers};
 use quorate_core::text::{self, NotUtf8};
-use quorate_files::{Draft, Readers};
 use zeroize::Zeroizing;
 
 /// The longest value that any cluster accepts, bytes.
@@ -105,23 +105,23 @@ fn open(path: &Path) -> Result<File, FileError> {
 
 /// Creates a directory that only its owner can enter, and its parents, unless they exist.
 pub fn create_directory(path: &Path) -> Result<(), FileError> {
-    quorate_files::create_dir(path, Readers::Owner).map_err(FileError::io("create directory", path))
+    quorate_base::files::create_dir(path, Readers::Owner).map_err(FileError::io("create directory", path))
 }
 
 /// Creates a directory for files that are [published](publish), and its parents, unless they exist.
 pub fn create_public_directory(path: &Path) -> Result<(), FileError> {
-    quorate_files::create_dir(path, Readers::Everyone).map_err(FileError::io("create directory", path))
+    quorate_base::files::create_dir(path, Readers::Everyone).map_err(FileError::io("create directory", path))
 }
 
 /// Writes an output to what the user named. A plain file is replaced as a whole or not at all, and only its owner can read it;
 /// links are followed, and stay. A pipe, a device or a descriptor such as /dev/stdout is written to.
 pub fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
-    write_named(path, bytes, |file| quorate_files::replace(file, bytes, Readers::Owner))
+    write_named(path, bytes, |file| quorate_base::files::replace(file, bytes, Readers::Owner))
 }
 
 /// Like [`write_atomically`], for a file that others are meant to read, such as a policy.
 pub fn publish(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
-    write_named(path, bytes, |file| quorate_files::replace(file, bytes, Readers::Everyone))
+    write_named(path, bytes, |file| quorate_base::files::replace(file, bytes, Readers::Everyone))
 }
 
 fn write_named(
@@ -141,7 +141,11 @@ fn write_through(path: &Path, bytes: &[u8]) -> io::Result<()> {
     match descriptor {
         Some("1") => io::stdout().lock().write_all(bytes).and_then(|()| io::stdout().flush()),
         Some("2") => io::stderr().lock().write_all(bytes),
-        _ => quorate_files::options(Readers::Owner).create(false).append(true).open(path)?.write_all(bytes),
+        _ => quorate_base::files::options(Readers::Owner)
+            .create(false)
+            .append(true)
+            .open(path)?
+            .write_all(bytes),
     }
 }
 
@@ -166,7 +170,7 @@ fn follow_links(path: &Path) -> io::Result<PathBuf> {
 
 /// Like [`write_atomically`], but never replaces a file.
 pub fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
-    write_named(path, bytes, |file| quorate_files::create(file, bytes, Readers::Owner))
+    write_named(path, bytes, |file| quorate_base::files::create(file, bytes, Readers::Owner))
 }
 
 /// Refuses a place for a secret before the secret is made: a file that exists, or a place without [room](check_room).

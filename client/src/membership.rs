@@ -20,6 +20,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
 
 use prost::Message as _;
+use quorate_base::time::clock::{Deadline, Stopwatch};
 use quorate_core::epochs::EpochChain;
 use quorate_core::hash::Hash;
 use quorate_core::key::VerifierKey;
@@ -27,7 +28,6 @@ use quorate_core::name::{ClusterOrigin, LedgerName};
 use quorate_core::policy::Policy;
 use quorate_core::position::{Epoch, NodeId};
 use quorate_proto::v1;
-use quorate_time::clock::{Deadline, Stopwatch};
 use quorate_verifier as verify;
 
 use crate::convictions::Convictions;

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use quorate_base::service::Reloading;
 use quorate_core::name::{ClusterOrigin, LedgerName};
 use quorate_core::policy::Policy;
-use quorate_service::Reloading;
 use quorate_verifier::{cluster_of, one_policy};
 
 use crate::credentials::{LoadError, Warnings};

@@ -7,7 +7,7 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use quorate_time::clock::{Deadline, Stopwatch};
+use quorate_base::time::clock::{Deadline, Stopwatch};
 use tokio::sync::watch;
 
 use crate::error::{Error, Outcome};

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use quorate_base::time::clock::{self, Deadline};
 use quorate_core::agreement::{AgreementError, advance};
 use quorate_core::checkpoint::Checkpoint;
 use quorate_core::hash::Hash;
@@ -16,7 +17,6 @@ use quorate_core::proof::consistency;
 use quorate_core::restore::RestoreRecord;
 use quorate_proto::convert::{CheckpointParts, LeafAt, path_from_wire};
 use quorate_proto::v1;
-use quorate_time::clock::{self, Deadline};
 use quorate_verifier::{AnswerCheckpoint, AsOfIndex, NoteCache};
 use tokio::sync::Mutex;
 

@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_time::clock::Deadline;
+use quorate_base::time::clock::Deadline;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::error::Error;

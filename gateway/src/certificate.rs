@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
+use quorate_base::service::Reloading;
+use quorate_base::time::expiry::Validity;
 use quorate_net::tls::{Credentials, ServerTls, TlsError};
-use quorate_service::Reloading;
-use quorate_time::expiry::Validity;
 
 use crate::config::TlsFiles;
 use crate::telemetry::Telemetry;

@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_base::time::expiry::{Reminders, Validity};
+use quorate_base::time::{clock, rfc3339_secs};
 use quorate_client::Micros;
 use quorate_net::tls::first_to_expire;
 use quorate_sigstore::Signers;
-use quorate_time::expiry::{Reminders, Validity};
-use quorate_time::{clock, rfc3339_secs};
 use tokio::time::{sleep, timeout};
 
 use crate::certificate::Certificate;

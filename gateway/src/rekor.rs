@@ -10,9 +10,9 @@ use axum::middleware::map_request_with_state;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Router};
 use bytes::Bytes;
+use quorate_base::service::Reloading;
 use quorate_client::Client;
 use quorate_net::tls::files::read_secret;
-use quorate_service::Reloading;
 use quorate_sigstore::{Error, Log, SecretKey, Sequencer, Submission};
 use tokio::sync::OnceCell;
 

@@ -139,9 +139,9 @@ fn name_of(evidence: &Evidence, text: &str) -> String {
 
 fn write(path: &Path, text: &str) -> std::io::Result<()> {
     if let Some(directory) = path.parent() {
-        quorate_files::create_dir(directory, quorate_files::Readers::Owner)?;
+        quorate_base::files::create_dir(directory, quorate_base::files::Readers::Owner)?;
     }
-    quorate_files::replace(path, format!("{text}\n").as_bytes(), quorate_files::Readers::Owner)
+    quorate_base::files::replace(path, format!("{text}\n").as_bytes(), quorate_base::files::Readers::Owner)
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use std::{
 };
 
 use prost::Message;
+use quorate_base::files::{Draft, Readers};
 use quorate_core::{
     block::BlockKey,
     hardening::InvitationKey,
@@ -22,7 +23,6 @@ use quorate_core::{
     position::{Micros, NodeId},
     possession::NodeStatement,
 };
-use quorate_files::{Draft, Readers};
 use quorate_ledger::registry::{NodeRecord, NodeState};
 use zeroize::Zeroizing;
 
@@ -210,7 +210,7 @@ fn make(
     let config =
         config_text(&plan, data_dir, invitation.certificates().is_none(), agent.map(AgentKey::socket))?;
     files::write_public(&making.join(CONFIG_FILE), config.as_bytes())?;
-    quorate_files::rename(&making, dir).map_err(|source| io("name", dir, source))
+    quorate_base::files::rename(&making, dir).map_err(|source| io("name", dir, source))
 }
 
 /// The name of the folder until it is complete.

@@ -19,7 +19,7 @@ pub fn now() -> Instant {
 
 /// The time after `span`, in microseconds since the Unix epoch, for the time limits of requests.
 pub fn micros_from_now(span: Duration) -> u64 {
-    quorate_time::clock::from_now(span).get()
+    quorate_base::time::clock::from_now(span).get()
 }
 
 /// Waits until a condition holds.

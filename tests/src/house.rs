@@ -37,10 +37,16 @@ const FENCES: &[Fence] = &[
 ];
 
 /// Packages without runtime, input, output, clock and randomness.
-const PURE: &[&str] =
-    &["core/", "ledger/", "client/verifier/", "foundation/keys/", "supply-chain/versions/", "supply-chain/verdict/"];
+const PURE: &[&str] = &[
+    "core/",
+    "ledger/",
+    "client/verifier/",
+    "foundation/keys/",
+    "supply-chain/versions/",
+    "supply-chain/verdict/",
+];
 
-/// The calls that create or name a file. Product code leaves them to `quorate-files`, which makes files private and durable.
+/// The calls that create or name a file. Product code leaves them to `quorate_base::files`, which makes files private and durable.
 const CREATING: &[&str] = &[
     "File::create(",
     "File::create_new",
@@ -57,7 +63,7 @@ const CREATING: &[&str] = &[
 /// Parts of the paths of the code that may make those calls: that crate, the code that works only inside a node's private data
 /// directory, and everything that is not shipped.
 const MAY_CREATE: &[&str] = &[
-    "foundation/files/",
+    "foundation/base/src/files.rs",
     "node/store/",
     "node/src/consensus/",
     "jepsen/",
@@ -110,7 +116,7 @@ pub fn source_problems(path: &str, text: &str) -> Vec<String> {
         let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
         let code = product.lines().filter_map(|line| line.split("//").next());
         for call in code.filter_map(|line| CREATING.iter().find(|call| line.contains(**call))) {
-            problems.push(format!("{path} uses {call}; create files with quorate-files"));
+            problems.push(format!("{path} uses {call}; create files with quorate_base::files"));
         }
     }
     if PURE.iter().any(|prefix| path.starts_with(prefix)) {

@@ -37,7 +37,7 @@ const USES_ONLY: &[(&str, &[&str])] = &[
     ),
     ("tests/model/", &["core/"]),
     // The checker of histories must not share code with the node that it checks.
-    ("jepsen/", &["core/", "client/", "tests/", "foundation/time/"]),
+    ("jepsen/", &["core/", "client/", "tests/", "foundation/base/"]),
 ];
 
 /// The dependencies that violate the layers. `manifests` has the path and text of every `Cargo.toml`.

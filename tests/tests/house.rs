@@ -117,7 +117,7 @@ fn a_planted_dependency_against_the_layers_is_found() {
         ("operations/admin", "quorate-gateway"),
         ("gateway", "quorate-cli"),
         ("foundation/net", "quorate-client"),
-        ("client/verifier", "quorate-time"),
+        ("client/verifier", "quorate-base"),
     ] {
         let mut manifests = manifests();
         let (_, text) = manifests.iter_mut().find(|(path, _)| *path == format!("{user}/Cargo.toml")).unwrap();
@@ -157,7 +157,7 @@ fn a_planted_violation_of_each_rule_is_found() {
         ("node/src/api/x.rs", "//! x\nuse rocksdb::DB;\n", "rocksdb"),
         ("node/src/api/x.rs", "//! x\nlet x: openraft::Vote;\n", "openraft"),
         ("client/src/verify.rs", "//! x\nuse tonic::Status;\n", "tonic"),
-        ("cli/src/x.rs", "//! x\nfs::write(path, value)\n", "quorate-files"),
+        ("cli/src/x.rs", "//! x\nfs::write(path, value)\n", "quorate_base::files"),
         ("core/src/x.rs", "//! x\nuse std::time::Instant;\n", "pure"),
         ("ledger/src/x.rs", "//! x\nuse tokio::sync::Mutex;\n", "pure"),
     ] {

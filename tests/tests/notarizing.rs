@@ -17,7 +17,8 @@ const CHECK: &str = "quorate authenticate --detailed-exit-codes";
 #[test]
 fn the_commands_of_the_page_work() {
     let cluster = Cluster::start(1);
-    let shell = Shell::of(&cluster).operator().with("SBOMS", house::root().join("supply-chain/verdict/tests/sboms"));
+    let shell =
+        Shell::of(&cluster).operator().with("SBOMS", house::root().join("supply-chain/verdict/tests/sboms"));
     run(&shell, 0, r#"mkdir dist && echo app > dist/app && cp "$SBOMS"/app.* ."#);
     let page = fs::read_to_string(house::root().join("docs/notarizing.md")).unwrap();
     for (_, line) in code_lines(&page).into_iter().filter(|(kind, _)| *kind == "sh") {

@@ -19,7 +19,7 @@ use std::{
 
 use object_store::{Error, PutMode, UpdateVersion};
 use quorate_archive::{ArchiveError, MANIFEST};
-use quorate_time::clock;
+use quorate_base::time::clock;
 
 use crate::{
     holder::Holder,

@@ -8,7 +8,7 @@ use std::io;
 use chrono::{DateTime, SecondsFormat};
 use object_store::{PutMode, signer::Method};
 use quorate_archive::ArchiveError;
-use quorate_time::clock::{self, Stopwatch};
+use quorate_base::time::clock::{self, Stopwatch};
 use reqwest::StatusCode;
 use serde::Deserialize;
 

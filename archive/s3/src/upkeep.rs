@@ -10,7 +10,7 @@ use std::{
 
 use object_store::PutMode;
 use quorate_archive::{ArchiveError, MANIFEST, UNFINISHED};
-use quorate_time::clock::Stopwatch;
+use quorate_base::time::clock::Stopwatch;
 
 use crate::{objects::Objects, retention::Protection, versions};
 

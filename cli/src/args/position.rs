@@ -1,7 +1,7 @@
 //! A position in the log, given as a log index or as a commit time.
 
+use quorate_base::time::clock;
 use quorate_client::{Ledger, LogIndex, Micros};
-use quorate_time::clock;
 
 use super::time_range::{TimeError, parse_at, parse_since};
 use crate::error::CliError;

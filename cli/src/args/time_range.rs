@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime};
+use quorate_base::time::clock;
 use quorate_core::position::Micros;
-use quorate_time::clock;
 
 use super::parse_duration;
 use crate::error::CliError;

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_base::time::clock::Stopwatch;
 use quorate_client::Hash;
 use quorate_notary::{Authentication, Finding, Outcome, Refusal, Requirements, Verdict, receipt_file};
 use quorate_sigstore::{Bundle, CheckedBundle};
-use quorate_time::clock::Stopwatch;
 use serde::Serialize;
 
 use super::notarize::LISTED;

@@ -23,7 +23,7 @@ mod tests;
 
 use args::{SweepArgs, WorkloadArgs};
 use document::{Bench, BenchSweep};
-use quorate_time::clock::Stopwatch;
+use quorate_base::time::clock::Stopwatch;
 
 /// Measure the throughput and latency of a cluster
 #[derive(Debug, clap::Args)]

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Subcommand;
+use quorate_base::time::clock;
 use quorate_config::existing;
 use quorate_config::renew::{PREVIOUS_CERTIFICATE, PREVIOUS_KEY, Renewal, Renewed, issue_operator};
 use quorate_net::tls::Authority;
-use quorate_time::clock;
 use serde::Serialize;
 
 use crate::args::{Global, IfNotExists};

@@ -3,8 +3,8 @@
 use std::io::BufWriter;
 use std::path::{Path, PathBuf};
 
+use quorate_base::files::{Draft, Readers};
 use quorate_client::EventStream;
-use quorate_files::{Draft, Readers};
 use quorate_range::{End, Format, Streams, Summary};
 
 use crate::args::{ArchiveArgs, Global, RowFormat, TimeRangeArgs, TrailArgs};

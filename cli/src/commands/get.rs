@@ -4,9 +4,9 @@ use std::io::IsTerminal as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_base::time::clock;
 use quorate_client::files::write_atomically;
 use quorate_client::{Micros, Read, Value};
-use quorate_time::clock;
 use serde::Serialize;
 
 use crate::args::{ArchiveArgs, AtArgs, Global, KeyArgs, parse_nonzero_duration};

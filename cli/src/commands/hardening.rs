@@ -17,7 +17,7 @@ mod document;
 mod review;
 
 use document::{Document, table};
-use quorate_time::clock;
+use quorate_base::time::clock;
 
 /// Manage the signatures that writes and administrative changes require
 #[derive(Debug, clap::Args)]

@@ -15,7 +15,7 @@ use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, text};
 use crate::session::online;
-use quorate_time::clock::Stopwatch;
+use quorate_base::time::clock::Stopwatch;
 
 /// Import data from immudb, Amazon QLDB, CSV or JSON lines into a ledger
 #[derive(Debug, clap::Args)]

@@ -3,10 +3,10 @@
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
+use quorate_base::time::clock;
 use quorate_config::cluster::Cluster;
 use quorate_config::existing;
 use quorate_config::provision::{CONFIG_FILE, NodePlan, OPERATOR, Plan, RECOVERY, provision};
-use quorate_time::clock;
 use serde::Serialize;
 
 use crate::args::{Global, IfNotExists, NodesArgs};

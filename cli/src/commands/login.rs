@@ -4,12 +4,12 @@ use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 
 use console::Term;
+use quorate_base::time::clock;
 use quorate_client::files::{check_room, create_directory, read_text};
 use quorate_client::{ApiKey, Hash};
 use quorate_context::identity::{keep, key_in_use, parse};
 use quorate_context::login::{LoginError, TokenLogin};
 use quorate_context::{Account, AccountError, Context, Contexts, contexts_file, variables};
-use quorate_time::clock;
 use serde::Serialize;
 use zeroize::Zeroizing;
 

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use quorate_base::time::clock::Stopwatch;
 use quorate_notary::{Claim, NotarizeOptions, Recorded, Status, receipt_file};
-use quorate_time::clock::Stopwatch;
 use serde::Serialize;
 
 use crate::args::{ArtifactArgs, Global, RecordArgs};

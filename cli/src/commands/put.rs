@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_base::time::clock;
 use quorate_client::files::read_value;
 use quorate_client::{Micros, PutOptions, Transaction};
-use quorate_time::clock;
 
 use crate::args::{Global, KeyArgs, WriteArgs, parse_attribute, parse_nonzero_duration};
 use crate::error::{CliError, Exit};

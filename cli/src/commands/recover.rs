@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_base::time::clock;
 use quorate_cluster::node_client::client_of_node;
 use quorate_core::name::LedgerName;
 use quorate_node::setup::{Survivor, recover};
-use quorate_time::clock;
 use serde::Serialize;
 
 use super::backup::destination::discard_on_signal;

@@ -5,11 +5,11 @@ use std::ffi::{OsStr, OsString};
 
 use clap::ArgGroup;
 use quorate_admin::access::can_authenticate;
+use quorate_base::time::clock;
 use quorate_client::{Hash, LogIndex, Micros};
 use quorate_core::hash::ParseHashError;
 use quorate_notary::rule::Origin;
 use quorate_notary::{Retractable, RetractedCounts, RetractionPlan};
-use quorate_time::clock;
 use serde::Serialize;
 
 use crate::args::{Global, Position, hash_named, parse_since};

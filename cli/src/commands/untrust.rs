@@ -1,8 +1,8 @@
 //! `quorate untrust` and `quorate unsupport`: record another status for artifacts, and show what that stops.
 
+use quorate_base::time::clock::Stopwatch;
 use quorate_notary::rule::AdvisoryRange;
 use quorate_notary::{Artifacts, Claim, Record, Status};
-use quorate_time::clock::Stopwatch;
 use serde::Serialize;
 
 use super::notarize::{LISTED, report};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-pub(crate) use quorate_time::{rfc3339, rfc3339_secs};
+pub(crate) use quorate_base::time::{rfc3339, rfc3339_secs};
 
 /// `4.2 s`, or `34 ms` below a second.
 pub(crate) fn seconds(duration: Duration) -> String {

@@ -12,7 +12,7 @@ const MAX_RESPONSE: usize = 1 << 20;
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum HttpError {
-    #[error("{}", quorate_http::causes(.0))]
+    #[error("{}", quorate_base::http::causes(.0))]
     Request(reqwest::Error),
     #[error("the server responded with {0}")]
     Status(StatusCode),
@@ -41,19 +41,25 @@ impl From<reqwest::Error> for HttpError {
 
 /// A client that follows at most this many redirections. Requests that carry a secret must follow none.
 pub(crate) fn client(redirections: usize) -> Result<Client, HttpError> {
-    Ok(quorate_http::client().timeout(TIMEOUT).redirect(redirect::Policy::limited(redirections)).build()?)
+    Ok(quorate_base::http::client()
+        .timeout(TIMEOUT)
+        .redirect(redirect::Policy::limited(redirections))
+        .build()?)
 }
 
 /// A client for a provider's metadata, which says where secrets are sent.
 pub(crate) fn metadata_client() -> Result<Client, HttpError> {
-    Ok(quorate_http::client().timeout(TIMEOUT).redirect(quorate_http::https_redirects()).build()?)
+    Ok(quorate_base::http::client()
+        .timeout(TIMEOUT)
+        .redirect(quorate_base::http::https_redirects())
+        .build()?)
 }
 
 /// The status and body of the response.
 pub(crate) async fn send(request: RequestBuilder) -> Result<(StatusCode, Vec<u8>), HttpError> {
     let response = request.send().await?;
     let status = response.status();
-    let body = quorate_http::read_body(response, MAX_RESPONSE).await?;
+    let body = quorate_base::http::read_body(response, MAX_RESPONSE).await?;
     Ok((status, body.ok_or(HttpError::TooLarge)?))
 }
 

@@ -66,7 +66,7 @@ impl Trust {
 }
 
 fn make_writable(directory: &Path) -> io::Result<()> {
-    quorate_files::create_dir(directory, quorate_files::Readers::Owner)?;
+    quorate_base::files::create_dir(directory, quorate_base::files::Readers::Owner)?;
     Ok(accessat(CWD, directory, Access::WRITE_OK, AtFlags::EACCESS)?)
 }
 

@@ -8,11 +8,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
+use quorate_base::time::clock;
 use quorate_client::quorate_core::text::restore;
 use quorate_client::{ApiKey, Client, ClientBuilder, Error, Ledger, Policy};
 use quorate_context::login::Renewal;
 use quorate_context::{Context, ContextError, Trust, endpoint_list, variables};
-use quorate_time::clock;
 use quorate_trail::Route;
 use tokio::sync::watch;
 

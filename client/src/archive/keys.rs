@@ -5,13 +5,13 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use prost::Message as _;
+use quorate_base::time::clock;
 use quorate_core::answer::{Contents, KeyRange, RevealedOperation, TransactionProof};
 use quorate_core::entry::{Leaf, OpKind, Operation, op_path};
 use quorate_core::position::{LogIndex, Micros};
 use quorate_core::state_tree::Query;
 use quorate_proto::convert::{EntryParts, ItemParts};
 use quorate_proto::v1::{self, KeyState};
-use quorate_time::clock;
 
 use super::index::{Index, key_of};
 use super::layout::Newest;

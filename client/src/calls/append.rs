@@ -7,10 +7,10 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use quorate_base::time::clock;
 use quorate_core::entry::MAX_OPS;
 use quorate_core::position::LogIndex;
 use quorate_keys::registry::EVENT;
-use quorate_time::clock;
 
 use crate::error::Error;
 use crate::ledger::Ledger;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_base::time::clock;
 use quorate_core::answer::{AnswerError, SentRequest, TransactionProof};
 use quorate_core::authorship::{AuthorKey, Statement, hash_preconditions, request_digest, writes_subject};
 use quorate_core::batch::{self, Nonce};
@@ -12,7 +13,6 @@ use quorate_core::hash::Hash;
 use quorate_core::name::LedgerName;
 use quorate_core::position::{LogIndex, Micros, TreeSize};
 use quorate_proto::v1;
-use quorate_time::clock;
 use quorate_verifier::{self as verify, RebuiltCommit};
 
 use crate::credentials::unusable;

@@ -10,10 +10,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use quorate_base::time::clock::Deadline;
 use quorate_core::agreement::{AgreementError, Comparison as Compared, compare as compare_notes};
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::TreeSize;
-use quorate_time::clock::Deadline;
 
 use super::cluster::ANSWER;
 use crate::error::{Distrust, Error, Outcome};

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
+use quorate_base::time::clock;
 use quorate_core::policy::{CertifiedCheckpoint, MAX_CLOCK_SKEW_S, Policy};
-use quorate_time::clock;
 
 use crate::error::{Distrust, Error};
 use crate::ledger::Ledger;

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use quorate_base::time::clock::Deadline;
 use quorate_core::position::NodeId;
 use quorate_proto::v1;
-use quorate_time::clock::Deadline;
 
 use super::members::Admin;
 use crate::error::{Error, Outcome};

@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use futures::StreamExt as _;
 use futures::stream::{BoxStream, try_unfold};
+use quorate_base::time::clock::Deadline;
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_core::state_tree::Query;
 use quorate_proto::convert::EntryParts;
 use quorate_proto::v1;
-use quorate_time::clock::Deadline;
 use quorate_verifier::{LeafCheck, ProvenLeaf};
 
 use crate::error::{Distrust, Error, OrUntrusted as _, Outcome};

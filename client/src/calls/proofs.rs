@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use quorate_base::time::clock::Deadline;
 use quorate_core::checkpoint::Checkpoint;
 use quorate_core::hash::{Hash, leaf_hash};
 use quorate_core::note::SignedNote;
@@ -9,7 +10,6 @@ use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_core::proof::{consistency, inclusion};
 use quorate_proto::v1;
-use quorate_time::clock::Deadline;
 
 use crate::error::{Distrust, Error};
 use crate::ledger::{Ledger, note_of};

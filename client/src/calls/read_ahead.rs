@@ -3,7 +3,7 @@
 //! A response that was read ahead is verified like any other, when its page is asked for. A failure is never reported: the page is then
 //! requested again.
 
-use quorate_time::clock::Deadline;
+use quorate_base::time::clock::Deadline;
 use tokio::task::JoinHandle;
 
 use crate::error::Error;

@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 use prost::Message as _;
+use quorate_base::time::clock;
 use quorate_core::epochs::removal_subject;
 use quorate_core::hardening::AdminPublicKey;
 use quorate_core::name::LedgerName;
 use quorate_core::position::{Epoch, NodeId};
 use quorate_proto::v1;
-use quorate_time::clock;
 
 use super::admin_records;
 use super::members::Admin;

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use quorate_base::time::clock;
 use quorate_core::frozen::{FROZEN_PREFIX, frozen_key};
 use quorate_core::name::LedgerName;
 use quorate_core::position::{LogIndex, Micros};
 use quorate_core::state_tree::Query;
 use quorate_core::trail;
-use quorate_time::clock;
 
 use super::freezes::{FreezeChange, freezes_in};
 use super::rotation_claims::Poll;

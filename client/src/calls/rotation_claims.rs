@@ -8,12 +8,12 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use prost::Message as _;
+use quorate_base::time::clock::Deadline;
 use quorate_core::answer::TrailErasures;
 use quorate_core::frozen::{FreezeRecord, frozen_key};
 use quorate_core::name::LedgerName;
 use quorate_core::trail;
 use quorate_proto::v1;
-use quorate_time::clock::Deadline;
 
 use super::system_records::unreadable;
 use crate::client::Client;

@@ -7,12 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _, try_unfold};
+use quorate_base::time::clock::Deadline;
 use quorate_core::answer::{Direction, KeyRange, TrailErasures};
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::TreeSize;
 use quorate_core::state_tree::Query;
 use quorate_proto::v1;
-use quorate_time::clock::Deadline;
 use quorate_verifier::{self as verify, MissingValue, ScanPosition};
 
 use super::read_ahead::{Fetched, ReadAhead};

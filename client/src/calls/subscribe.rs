@@ -20,14 +20,14 @@ use std::time::Duration;
 
 use futures::stream::{BoxStream, try_unfold};
 use futures::{StreamExt as _, TryStreamExt as _};
+use quorate_base::service::Backoff;
+use quorate_base::time::clock::Deadline;
 use quorate_core::answer::Meta;
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_core::state_tree::Query;
 use quorate_proto::convert::{EntryParts, path_from_wire};
 use quorate_proto::v1;
-use quorate_service::Backoff;
-use quorate_time::clock::Deadline;
 use quorate_verifier::{LeafCheck, ProvenLeaf};
 
 use super::freshness::check_fresh;

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use quorate_time::clock::Deadline;
+use quorate_base::time::clock::Deadline;
 
 /// See [`ClientBuilder::before_call`](crate::ClientBuilder::before_call).
 #[derive(Clone)]

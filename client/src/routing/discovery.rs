@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use quorate_base::time::clock::{Deadline, Stopwatch};
 use quorate_core::name::ClusterOrigin;
 use quorate_core::position::NodeId;
 use quorate_proto::v1;
-use quorate_time::clock::{Deadline, Stopwatch};
 
 use super::Replicas;
 use crate::transport::{Replica, Route, Rpc as _};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::service::Backoff;
 use quorate_core::position::NodeId;
-use quorate_service::Backoff;
 
 use crate::error::{Error, Outcome};
 use crate::random;

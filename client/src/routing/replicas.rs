@@ -5,8 +5,8 @@
 
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
+use quorate_base::time::clock::{self, Stopwatch};
 use quorate_core::position::NodeId;
-use quorate_time::clock::{self, Stopwatch};
 use tokio::sync::{OnceCell, watch};
 
 use super::before_call::BeforeCall;

@@ -25,7 +25,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use quorate_time::clock::{Deadline, Stopwatch};
+use quorate_base::time::clock::{Deadline, Stopwatch};
 
 use super::Replicas;
 use super::progress::{Next, Progress};

@@ -13,7 +13,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use quorate_time::clock::{Deadline, Stopwatch};
+use quorate_base::time::clock::{Deadline, Stopwatch};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// The limit at the start: more than most programs ever have in flight.

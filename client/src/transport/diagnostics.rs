@@ -5,7 +5,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use quorate_time::clock::Stopwatch;
+use quorate_base::time::clock::Stopwatch;
 
 use super::failure::Failure;
 

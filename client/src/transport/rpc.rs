@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use futures::stream::BoxStream;
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
+use quorate_base::time::clock::Deadline;
 use quorate_proto::codec::SizedCodec;
 use quorate_proto::v1;
-use quorate_time::clock::Deadline;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::{Request, Status};
 

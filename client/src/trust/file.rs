@@ -18,10 +18,10 @@ use std::fs::{self, File};
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
+use quorate_base::files::{Draft, Readers};
 use quorate_core::checkpoint::Checkpoint;
 use quorate_core::hash::{Hash, sha256};
 use quorate_core::note::SignedNote;
-use quorate_files::{Draft, Readers};
 
 use super::lock::{FileLock, retry_blocking};
 use super::store::{Attempt, Swap, TrustStore, is_of_ledger, may_replace};
@@ -55,7 +55,7 @@ impl FileTrust {
     /// [`TrustError::Io`].
     pub fn open(directory: impl Into<PathBuf>) -> Result<Self, TrustError> {
         let directory = directory.into();
-        let made = quorate_files::create_dir(&directory, Readers::Owner);
+        let made = quorate_base::files::create_dir(&directory, Readers::Owner);
         made.map_err(|error| io_error("create directory", &directory, &error))?;
         Ok(Self { directory })
     }

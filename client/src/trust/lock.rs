@@ -9,7 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError, RwLockReadGuard};
 use std::time::Duration;
 use std::{io, thread};
 
-use quorate_time::clock::Deadline;
+use quorate_base::time::clock::Deadline;
 
 use super::fork::delay_forks;
 use super::store::Attempt;
@@ -41,7 +41,7 @@ impl FileLock {
             reason: error.to_string(),
         };
         let no_fork = delay_forks();
-        let opened = quorate_files::options(quorate_files::Readers::Owner).open(path);
+        let opened = quorate_base::files::options(quorate_base::files::Readers::Owner).open(path);
         let file = opened.map_err(|error| failed("open", error))?;
         match file.try_lock() {
             Ok(()) => Ok(Some(Self { file, _no_fork: no_fork })),

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use futures::future::try_join_all;
+use quorate_base::time::clock::Deadline;
 use quorate_core::agreement::AgreementError;
 use quorate_core::checkpoint::Checkpoint;
 use quorate_core::evidence::Evidence;
@@ -13,7 +14,6 @@ use quorate_core::key::VerifierKey;
 use quorate_core::note::{OpenedNote, SignedNote};
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::TreeSize;
-use quorate_time::clock::Deadline;
 use tokio::sync::{Mutex as AsyncMutex, OnceCell};
 
 use super::chain::{ChainPosition, CheckpointChain};

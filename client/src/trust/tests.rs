@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{env, fs, thread};
 
+use quorate_base::time::clock::Deadline;
 use quorate_core::agreement::AgreementError;
 use quorate_core::checkpoint::Checkpoint;
 use quorate_core::hash::Hash;
@@ -19,7 +20,6 @@ use quorate_core::note::SignedNote;
 use quorate_core::policy::{CertifiedCheckpoint, Policy};
 use quorate_core::position::{NodeId, TreeSize};
 use quorate_core::tree::{MemoryTree, consistency_path, root_at};
-use quorate_time::clock::Deadline;
 
 use super::state::MAX_UNLINKED;
 use super::*;

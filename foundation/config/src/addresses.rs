@@ -91,7 +91,8 @@ pub fn write(cluster_file: &Path, moved: &[NewAddress]) -> Result<PathBuf, Addre
     nodes.extend(moved.iter().map(|node| (NodeId::new(node.id), node.clone())));
     let file = AddressFile { nodes: nodes.into_values().collect() };
     let text = toml::to_string(&file).map_err(|error| AddressFileError::new(&path, error))?;
-    let written = quorate_files::replace(&path, text.as_bytes(), quorate_files::Readers::Everyone);
+    let written =
+        quorate_base::files::replace(&path, text.as_bytes(), quorate_base::files::Readers::Everyone);
     written.map_err(|error| AddressFileError::new(&path, error))?;
     Ok(path)
 }

@@ -10,8 +10,8 @@ use std::{
     time::Duration,
 };
 
+use quorate_base::files::{Draft, Readers};
 use quorate_core::position::{Micros, NodeId};
-use quorate_files::{Draft, Readers};
 use quorate_net::tls::{
     Authority, AuthorityError, Credentials, Issued, PeerIdentity, ServerTls, TlsError,
     files::{self, FileError},
@@ -252,7 +252,7 @@ fn set_previous_aside(folder: &Path) -> Result<(), RenewError> {
     for (name, extension) in [(PREVIOUS_CERTIFICATE, "crt"), (PREVIOUS_KEY, "key")] {
         let path = folder.join(name);
         if path.exists() {
-            quorate_files::rename(&path, &stem.with_extension(extension))
+            quorate_base::files::rename(&path, &stem.with_extension(extension))
                 .map_err(|source| RenewError::Replace { path, source })?;
         }
     }

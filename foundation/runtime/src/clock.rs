@@ -10,8 +10,8 @@ use std::{
     time::Duration,
 };
 
+use quorate_base::time::clock::{self, Stopwatch};
 use quorate_core::position::Micros;
-use quorate_time::clock::{self, Stopwatch};
 
 use crate::sync::lock;
 

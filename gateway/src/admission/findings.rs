@@ -2,11 +2,11 @@
 
 use std::time::SystemTime;
 
+use quorate_base::time::rfc3339;
 use quorate_client::to_micros;
 use quorate_core::display::{count, line, shorten};
 use quorate_core::hash::sha256;
 use quorate_gate::Refusal;
-use quorate_time::rfc3339;
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::service::Reloading;
 use quorate_client::files::read_text;
-use quorate_service::Reloading;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Certificate, Client, RequestBuilder, Response, StatusCode, Url, redirect};
 use serde::Deserialize;
@@ -58,7 +58,7 @@ pub(super) struct Labels {
 
 impl ApiError {
     pub(super) fn of(error: impl std::error::Error) -> Self {
-        Self(quorate_http::causes(&error))
+        Self(quorate_base::http::causes(&error))
     }
 }
 
@@ -160,11 +160,12 @@ impl Api {
 
 fn client_trusting([authorities]: &[PathBuf; 1]) -> Result<Client, ApiError> {
     let pem = read_text(authorities).map_err(ApiError::of)?;
-    let parsed = quorate_http::tls::certificates(pem.as_bytes())
+    let parsed = quorate_base::http::tls::certificates(pem.as_bytes())
         .map_err(|error| ApiError(format!("ca.crt: {error}")))?;
     let roots: Result<Vec<_>, _> = parsed.iter().map(|der| Certificate::from_der(der)).collect();
     // With HTTP/2, a watch and all other calls would share one connection, and stall together when it is lost.
-    let client = quorate_http::client().tls_certs_only(roots.map_err(ApiError::of)?).http1_only().no_proxy();
+    let client =
+        quorate_base::http::client().tls_certs_only(roots.map_err(ApiError::of)?).http1_only().no_proxy();
     client.redirect(redirect::Policy::none()).build().map_err(ApiError::of)
 }
 

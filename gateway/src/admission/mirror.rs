@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use quorate_service::Backoff;
+use quorate_base::service::Backoff;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 

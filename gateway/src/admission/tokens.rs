@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
+use quorate_base::service::Reloading;
 use quorate_client::Hash;
 use quorate_core::hash::sha256;
 use quorate_net::tls::files::read_secret;
-use quorate_service::Reloading;
 
 use crate::error::GatewayError;
 use crate::telemetry::Telemetry;

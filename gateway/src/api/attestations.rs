@@ -1,12 +1,12 @@
 //! Stores and lists in-toto attestations with the caller's own permissions. Trusted roots and times never come from the request.
 
 use axum::response::{IntoResponse as _, Response};
+use quorate_base::time::rfc3339;
 use quorate_client::{Error as ClientError, Hash, ReadOptions};
 use quorate_keys::registry::ATTESTATION;
 use quorate_sigstore::{
     Attestation, Attestations, Error, ListedAttestation, Log, PublicKey, SignerRegistry, read_public_key,
 };
-use quorate_time::rfc3339;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 

@@ -2,8 +2,8 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_base::time::rfc3339;
 use quorate_client::{CertifiedCheckpoint, LogIndex, OpKind, Revision, Value};
-use quorate_time::rfc3339;
 use serde_json::{Value as Json, json};
 
 pub(super) fn data(bytes: &[u8]) -> Json {

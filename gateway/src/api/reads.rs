@@ -4,10 +4,10 @@ use axum::http::StatusCode;
 use axum::http::header::CACHE_CONTROL;
 use axum::response::{IntoResponse as _, Response};
 use chrono::DateTime;
+use quorate_base::time::clock;
+use quorate_base::time::rfc3339;
 use quorate_client::{Entry, KeyState, LogIndex, Micros, OpKind, Query, Read};
 use quorate_core::answer::KeyRange;
-use quorate_time::clock;
-use quorate_time::rfc3339;
 use serde_json::{Value as Json, json};
 
 use super::conditions::{ETag, IF_NONE_MATCH, precondition_failed};

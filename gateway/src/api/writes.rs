@@ -7,12 +7,12 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use chrono::DateTime;
+use quorate_base::time::rfc3339;
 use quorate_client::{
     CertifiedCheckpoint, CheckpointOptions, Committed, Error as ClientError, KeyState, LogIndex, Micros,
     Precondition, PutOptions, ReadOptions, Revision, Transaction,
 };
 use quorate_core::entry::MAX_KEY_LEN;
-use quorate_time::rfc3339;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 

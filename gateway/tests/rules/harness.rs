@@ -86,7 +86,7 @@ impl Server {
 }
 
 pub(crate) fn http() -> reqwest::Client {
-    quorate_http::client().no_proxy().redirect(reqwest::redirect::Policy::none()).build().unwrap()
+    quorate_base::http::client().no_proxy().redirect(reqwest::redirect::Policy::none()).build().unwrap()
 }
 
 pub(crate) fn with_json(request: RequestBuilder, body: &Value) -> RequestBuilder {

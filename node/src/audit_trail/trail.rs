@@ -94,7 +94,7 @@ impl AuditTrail {
     }
 
     fn now(&self) -> String {
-        quorate_time::rfc3339(self.0.node.clock.agreed())
+        quorate_base::time::rfc3339(self.0.node.clock.agreed())
     }
 
     pub(crate) fn count_denial(&self, principal: &str, call: &'static str, reason: String) {

@@ -142,7 +142,8 @@ fn inodes(place: &str, free: u64, all: u64) -> Finding {
 /// How long it takes to write and sync a block, measured several times.
 fn sync_times(dir: &Path, clock: &Clock) -> io::Result<Vec<Duration>> {
     let path = dir.join(format!(".quorate-doctor-{}", std::process::id()));
-    let mut file = quorate_files::options(quorate_files::Readers::Owner).create_new(true).open(&path)?;
+    let mut file =
+        quorate_base::files::options(quorate_base::files::Readers::Owner).create_new(true).open(&path)?;
     let measured = measure(&mut file, clock);
     std::fs::remove_file(&path)?;
     measured

@@ -43,7 +43,7 @@ pub(crate) enum KeyError {
 enum FetchError {
     #[error(transparent)]
     Url(#[from] UrlError),
-    #[error("{}", quorate_http::causes(.0))]
+    #[error("{}", quorate_base::http::causes(.0))]
     Http(#[from] reqwest::Error),
     #[error("{place} is the metadata of another issuer, {issuer}")]
     WrongIssuer { place: String, issuer: String },
@@ -169,9 +169,12 @@ async fn fetch(issuer: &IssuerRecord) -> Result<KeySet, FetchError> {
 /// Reads a small JSON document.
 async fn get<T: DeserializeOwned>(url: &str) -> Result<T, FetchError> {
     validate_url(url)?;
-    let client = quorate_http::client().redirect(quorate_http::https_redirects()).timeout(TIMEOUT).build()?;
+    let client = quorate_base::http::client()
+        .redirect(quorate_base::http::https_redirects())
+        .timeout(TIMEOUT)
+        .build()?;
     let response = client.get(url).send().await?.error_for_status()?;
-    let body = quorate_http::read_body(response, MAX_ANSWER).await?;
+    let body = quorate_base::http::read_body(response, MAX_ANSWER).await?;
     let body = body.ok_or_else(|| FetchError::TooLarge { url: url.to_owned() })?;
     serde_json::from_slice(&body).map_err(|error| FetchError::Json { url: url.to_owned(), error })
 }

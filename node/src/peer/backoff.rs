@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_http::root_cause;
+use quorate_base::http::root_cause;
 use tokio::time::Instant;
 
 use crate::sync::lock;

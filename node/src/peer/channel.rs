@@ -171,7 +171,7 @@ impl Service<http::Request<Body>> for PeerChannel {
 
 /// A failed call, with the deepest reason known.
 pub(super) fn peer_error(node: NodeId, status: &Status) -> PeerError {
-    let why = status.source().map_or_else(|| status.message().to_owned(), quorate_http::root_cause);
+    let why = status.source().map_or_else(|| status.message().to_owned(), quorate_base::http::root_cause);
     match status.code() {
         Code::Unavailable => PeerError::Unreachable { node: node.get(), why },
         code => {

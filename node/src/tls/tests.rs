@@ -34,7 +34,7 @@ pub(crate) fn server(authority: &Authority) -> Credentials {
 pub(crate) fn client_config(authority: &Authority, own: Option<&Issued>) -> Arc<ClientConfig> {
     let mut store = RootCertStore::empty();
     store.add(parse(authority.certificate_pem())).unwrap();
-    let builder = ClientConfig::builder_with_provider(Arc::new(quorate_http::tls::provider()));
+    let builder = ClientConfig::builder_with_provider(Arc::new(quorate_base::http::tls::provider()));
     let builder = builder.with_safe_default_protocol_versions().unwrap().with_root_certificates(store);
     let mut config = match own {
         Some(own) => builder.with_client_auth_cert(vec![parse(&own.certificate)], parse(&own.key)).unwrap(),

@@ -54,7 +54,7 @@ impl Exporter {
         if let Some(other) = protocol.ok().filter(|name| !["", "http/protobuf"].contains(&name.as_str())) {
             return Err(ExporterError::Protocol { other });
         }
-        quorate_http::tls::install_provider();
+        quorate_base::http::tls::install_provider();
         let exporter = SpanExporter::builder().with_http().build()?;
         let provider =
             SdkTracerProvider::builder().with_resource(resource(node)).with_batch_exporter(exporter).build();

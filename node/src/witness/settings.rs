@@ -2,9 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
+use quorate_base::http::tls;
 pub use quorate_config::{WitnessError, WitnessSettings};
 use quorate_core::key::VerifierKey;
-use quorate_http::tls;
 use rustls::ClientConfig;
 
 use super::connection::WitnessAddress;

@@ -234,7 +234,7 @@ impl Tls {
         let leaf = rcgen::CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
         let leaf = leaf.signed_by(&leaf_key, &issuer).unwrap();
         let der = rustls_pki_types::PrivatePkcs8KeyDer::from(leaf_key.serialize_der());
-        let provider = std::sync::Arc::new(quorate_http::tls::provider());
+        let provider = std::sync::Arc::new(quorate_base::http::tls::provider());
         let config = rustls::ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .unwrap()

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use quorate_base::time::clock;
 use quorate_client::{Client, Error, Hash};
 use quorate_core::access::{OPERATOR, Right};
-use quorate_time::clock;
 
 use crate::access::ClientKey;
 

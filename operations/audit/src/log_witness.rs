@@ -8,10 +8,10 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use quorate_base::time::clock;
 use quorate_core::checkpoint::Checkpoint;
 use quorate_core::key::CosignerKey;
 use quorate_core::policy::Policy;
-use quorate_time::clock;
 use redb::{Database, ReadableTable as _, TableDefinition};
 
 use crate::store::{Promise, StoreError};

@@ -55,7 +55,7 @@ pub(crate) async fn check_gateway(
 ) -> Result<Result<(), GatewayError>, FollowError> {
     let url = format!("{}/api/v2/checkpoint", gateway.as_str().trim_end_matches('/'));
     let cause = match fetch(&url).await {
-        Err(error) => quorate_http::root_cause(&error),
+        Err(error) => quorate_base::http::root_cause(&error),
         Ok(None) => format!("the checkpoint is larger than {MAX_NOTE_BYTES} bytes"),
         Ok(Some(note)) => match log.verify_checkpoint(&String::from_utf8_lossy(&note)).await {
             Ok(_) => return Ok(Ok(())),
@@ -71,9 +71,9 @@ pub(crate) async fn check_gateway(
 }
 
 async fn fetch(url: &str) -> reqwest::Result<Option<Vec<u8>>> {
-    let client = quorate_http::client().timeout(FETCH_TIMEOUT).build()?;
+    let client = quorate_base::http::client().timeout(FETCH_TIMEOUT).build()?;
     let response = client.get(url).send().await?.error_for_status()?;
-    quorate_http::read_body(response, MAX_NOTE_BYTES).await
+    quorate_base::http::read_body(response, MAX_NOTE_BYTES).await
 }
 
 fn finding(ledger: &Ledger, index: LogIndex, error: Error) -> FollowError {

@@ -209,8 +209,8 @@ impl Store {
 
 /// Creates the file if it is missing. redb would leave its mode to the umask.
 pub(crate) fn open_database(path: &Path, cache_bytes: usize) -> Result<Database, redb::DatabaseError> {
-    let file = quorate_files::options(quorate_files::Readers::Owner).read(true).open(path)?;
-    quorate_files::sync_parent(path)?;
+    let file = quorate_base::files::options(quorate_base::files::Readers::Owner).read(true).open(path)?;
+    quorate_base::files::sync_parent(path)?;
     Database::builder().set_cache_size(cache_bytes).create_with_backend(FileBackend::new(file))
 }
 

@@ -178,7 +178,7 @@ impl Earlier {
         let from = self.seen.origin;
         let path = state_file(directory, from.ledger());
         let file = path.with_added_extension(from.cluster().as_str().rsplit('/').next().unwrap_or_default());
-        quorate_files::rename(&path, &file).map_err(FileError::io("move", &path))?;
+        quorate_base::files::rename(&path, &file).map_err(FileError::io("move", &path))?;
         Ok(Succession::SetAside { from, file, loss })
     }
 
@@ -189,7 +189,7 @@ impl Earlier {
             write_atomically(&path, format!("{}{origin}\n", read_retired(&path)?).as_bytes())?;
         }
         // The file's name must be durable before the record of the signatures leaves the origin.
-        quorate_files::sync(directory).map_err(FileError::io("sync", directory))?;
+        quorate_base::files::sync(directory).map_err(FileError::io("sync", directory))?;
         Ok(bookmark::rewind(directory, origin.ledger(), next)?)
     }
 }

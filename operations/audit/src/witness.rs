@@ -4,11 +4,11 @@
 //! disk before the signature is handed out, so there are never two roots for one size, never a smaller size and
 //! never an earlier time.
 
+use quorate_base::time::clock;
 use quorate_client::CertifiedCheckpoint;
 use quorate_core::key::CosignerKey;
 use quorate_core::note::SignedNote;
 use quorate_core::policy::Policy;
-use quorate_time::clock;
 
 use crate::auditor::{AuditError, Auditor};
 use crate::submission::{Answer, Refusal, Submission, signature_line};

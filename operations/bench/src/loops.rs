@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use quorate_time::clock::Stopwatch;
+use quorate_base::time::clock::Stopwatch;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 

@@ -5,8 +5,8 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::time::clock::Stopwatch;
 use quorate_client::{Client, Ledger, Status};
-use quorate_time::clock::Stopwatch;
 
 use crate::config::Config;
 use crate::error::Error;

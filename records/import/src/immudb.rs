@@ -31,7 +31,7 @@ use self::wire::{
 use crate::error::Error;
 use crate::event::{Event, Observer};
 use crate::source::{Entry, Identity, Mode, Reader, Sink, Survey, Unit};
-use quorate_time::clock;
+use quorate_base::time::clock;
 
 /// Most transactions that immudb sends at once.
 const MAX_PAGE: u32 = 1_000;
@@ -217,7 +217,8 @@ fn unit(id: u64, before: Option<Hash>, tx: Tx) -> Result<Unit, Flaw> {
     if tx.header.id != id || before.is_some_and(|before| before != previous) {
         return Err(Flaw::BrokenChain);
     }
-    let time = quorate_time::rfc3339_secs(u64::try_from(tx.header.time_s).map_err(|_| Flaw::NegativeTime)?);
+    let time =
+        quorate_base::time::rfc3339_secs(u64::try_from(tx.header.time_s).map_err(|_| Flaw::NegativeTime)?);
     let options = PutOptions::new().attribute("immudb.tx", id.to_string()).attribute("immudb.time", time);
     let entries = tx.entries.iter().map(|stored| entry(stored, options.clone())).collect::<Result<_, _>>()?;
     Ok(Unit { number: id, digest, previous, entries })

@@ -1,7 +1,7 @@
 //! The values of columns, in a form that both databases can store.
 
+use quorate_base::time::{rfc3339, rfc3339_signed};
 use quorate_client::{LogIndex, Micros};
-use quorate_time::{rfc3339, rfc3339_signed};
 
 /// The last microsecond of the year 9999. A later time would not sort correctly as text.
 const LATEST_TIME: i64 = 253_402_300_799_999_999;

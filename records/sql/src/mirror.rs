@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use quorate_time::clock::Stopwatch;
+use quorate_base::time::clock::Stopwatch;
 use quorate_trail::Erasures;
 
 use crate::database::{Database, Postgres, Server, Sqlite};

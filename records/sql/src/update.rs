@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
+use quorate_base::time::clock::Stopwatch;
 use quorate_client::{CertifiedCheckpoint, Ledger, LogIndex};
-use quorate_time::clock::Stopwatch;
 use quorate_trail::Member;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;

@@ -6,12 +6,12 @@
 use std::time::Duration;
 
 use futures::future::try_join_all;
+use quorate_base::time::clock;
 use quorate_client::{
     Bytes, Committed, Error, EventStream, Ledger, LogIndex, Micros, OpKind, Outcome, PutOptions, Receipt,
     Transaction, TransactionId, TransactionRecord, TreeSize, Wait,
 };
 use quorate_core::hash::sha256;
-use quorate_time::clock;
 
 use crate::route::Route;
 use crate::trail::Member;

@@ -3,9 +3,9 @@
 use std::io::Write as _;
 use std::path::Path;
 
+use quorate_base::time::clock;
+use quorate_base::time::rfc3339;
 use quorate_client::files::{FileError, create_directory};
-use quorate_time::clock;
-use quorate_time::rfc3339;
 use quorate_verdict::gate::Decision;
 use serde_json::json;
 
@@ -33,10 +33,11 @@ pub fn record(
     create_directory(directory)?;
     let path = directory.join(LOG);
     let append = || {
-        let mut file = quorate_files::options(quorate_files::Readers::Owner).append(true).open(&path)?;
+        let mut file =
+            quorate_base::files::options(quorate_base::files::Readers::Owner).append(true).open(&path)?;
         file.write_all(format!("{line}\n").as_bytes())?;
         file.sync_all()?;
-        quorate_files::sync_parent(&path)
+        quorate_base::files::sync_parent(&path)
     };
     append().map_err(FileError::io("append to", &path))
 }

@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use futures::future::try_join_all;
+use quorate_base::time::clock;
 use quorate_client::{CertifiedCheckpoint, Client, Consistency, Hash, Ledger};
 use quorate_core::hash::sha256;
 use quorate_notary::{Artifact, Artifacts, awaits_acceptance};
-use quorate_time::clock;
 use quorate_verdict::gate::{Decision, Enforcement, GatePolicy, Refusal, Rule};
 use tokio::time::Instant;
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use quorate_base::time::clock;
 use quorate_client::{CertifiedCheckpoint, Client, Distrust, Error as ClientError, Ledger, ReadOptions};
-use quorate_time::clock;
 
 use crate::deadline::Deadline;
 use crate::error::Error;

@@ -9,8 +9,8 @@ use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
+use quorate_base::files::{Draft, Readers};
 use quorate_client::Hash;
-use quorate_files::{Draft, Readers};
 
 /// A result is saved again, and the directory is pruned, at most this many times within the age limit.
 const RENEWALS: u32 = 32;
@@ -40,7 +40,7 @@ impl Results {
         // A new file gets its name only after its time, so that a crash cannot make a result look younger.
         let begin = || Draft::new(&self.path(artifact), Readers::Owner);
         let draft = begin().or_else(|_| {
-            quorate_files::create_dir(&self.directory, Readers::Owner)?;
+            quorate_base::files::create_dir(&self.directory, Readers::Owner)?;
             begin()
         })?;
         draft.file().set_modified(proven_at)?;

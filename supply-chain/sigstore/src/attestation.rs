@@ -5,13 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_base::time::clock::now;
 use quorate_client::{Hash, Ledger, LogIndex, Micros, PutOptions, ReadOptions, Transaction, Value};
 use quorate_core::hash::sha256;
 use quorate_keys::Key;
 use quorate_keys::registry::{ATTESTATION, ATTESTATION_DOCUMENT};
 use quorate_notary::StoredFile;
 use quorate_signature::PublicKey;
-use quorate_time::clock::now;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;

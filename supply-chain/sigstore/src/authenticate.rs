@@ -1,9 +1,9 @@
 //! Authenticates artifacts by their Sigstore bundles.
 
+use quorate_base::time::clock::now;
+use quorate_base::time::rfc3339;
 use quorate_notary::{Artifact, Artifacts, Authentication, Endorsement, Notary, Requirements, Verdict};
 use quorate_signature::{HashAlgorithm, PublicKey};
-use quorate_time::clock::now;
-use quorate_time::rfc3339;
 
 use crate::error::Error;
 use crate::format::bundle::{Bundle, Content};

@@ -33,7 +33,7 @@ impl Upstream {
         for certificate in CertificateDer::pem_slice_iter(&std::fs::read(authority)?) {
             roots.add(certificate?)?;
         }
-        let provider = Arc::new(quorate_http::tls::provider());
+        let provider = Arc::new(quorate_base::http::tls::provider());
         let tls = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()?
             .with_root_certificates(roots);

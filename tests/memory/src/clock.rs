@@ -6,9 +6,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use quorate_base::time::clock;
 use quorate_core::policy::MAX_CLOCK_SKEW_S;
 use quorate_core::position::Micros;
-use quorate_time::clock;
 
 #[derive(Debug)]
 pub(crate) struct Clock {

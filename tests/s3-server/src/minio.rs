@@ -12,7 +12,7 @@ use std::{
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use chrono::DateTime;
-use quorate_time::clock;
+use quorate_base::time::clock;
 use sha2::{Digest as _, Sha256};
 use tempfile::TempDir;
 

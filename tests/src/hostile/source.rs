@@ -73,7 +73,7 @@ fn with_unknown_key(authority: &[u8]) -> Arc<ClientConfig> {
     roots.add(authority).expect("the authority's certificate");
     let own = rcgen::generate_simple_self_signed([]).expect("a certificate");
     let key = PrivateKeyDer::try_from(own.signing_key.serialize_der()).expect("a key");
-    let provider = Arc::new(quorate_http::tls::provider());
+    let provider = Arc::new(quorate_base::http::tls::provider());
     let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let config = config.expect("protocol versions").with_root_certificates(roots);
     let mut config = config.with_client_auth_cert(vec![own.cert.der().clone()], key).expect("a certificate");

@@ -40,7 +40,8 @@ pub(super) async fn write(shell: &Shell, ledger: &Ledger, mut copy: impl FnMut()
     let people = || (0..300).rev().map(|number| format!("events/people/{number:03}"));
     let secret = format!(r#"{{"user": "{SECRET}", "padding": "{}"}}"#, "x".repeat(200));
     commit(people().fold(Transaction::new(), |all, key| all.put(key, secret.clone()))).await;
-    let shell = shell.clone().with("SBOM", house::root().join("supply-chain/verdict/tests/sboms/app.cdx.json"));
+    let shell =
+        shell.clone().with("SBOM", house::root().join("supply-chain/verdict/tests/sboms/app.cdx.json"));
     run(&shell, 0, r#"echo app > app && quorate notarize app --sbom "$SBOM""#);
     copy();
     let second = Transaction::new().put("changed", "new").delete("deleted").put(&b"\xff"[..], "text");

@@ -104,7 +104,7 @@ impl Connection {
                         response.headers().get("x-amz-bucket-region").and_then(|it| it.to_str().ok());
                     return Ok(region.filter(|region| !region.is_empty()).map(str::to_owned));
                 }
-                Err(error) if is_last => return Err(quorate_http::causes(&error)),
+                Err(error) if is_last => return Err(quorate_base::http::causes(&error)),
                 _ => tokio::time::sleep(Duration::from_millis(50 << attempt)).await,
             }
             attempt += 1;

@@ -115,7 +115,7 @@ fn container(environment: &Environment) -> Found {
     let is_agent = |url: &Url| url.host_str().is_some_and(|host| AGENTS.contains(&host));
     let url = Url::parse(&url)
         .ok()
-        .filter(|url| url.scheme() == "https" || quorate_http::is_loopback(url) || is_agent(url))
+        .filter(|url| url.scheme() == "https" || quorate_base::http::is_loopback(url) || is_agent(url))
         .ok_or("AWS_CONTAINER_CREDENTIALS_FULL_URI must use TLS, or name this machine or the agent of ECS or EKS")?;
     let source = Source::Agent {
         client: http::build(http::builder(environment, url.scheme() == "https")?.no_proxy())?,
@@ -168,7 +168,7 @@ impl CredentialProvider for Instance {
         self.0.get_credential().await.map_err(|error| {
             failure(format!(
                 "{NOT_FOUND}, and the instance has no role: {}",
-                quorate_http::root_cause(&error)
+                quorate_base::http::root_cause(&error)
             ))
         })
     }

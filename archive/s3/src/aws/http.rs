@@ -6,7 +6,7 @@ use object_store::{
     ClientOptions,
     client::{HttpClient, HttpConnector},
 };
-use quorate_http::tls;
+use quorate_base::http::tls;
 use reqwest::{Client, ClientBuilder, redirect::Policy};
 
 use super::environment::Environment;
@@ -16,7 +16,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// No redirection is followed, because the session token, an SSE-C key and the data would go wherever it points.
 pub(super) fn builder(environment: &Environment, uses_tls: bool) -> Result<ClientBuilder, String> {
-    let builder = quorate_http::client().redirect(Policy::none()).http1_only();
+    let builder = quorate_base::http::client().redirect(Policy::none()).http1_only();
     let builder = builder.connect_timeout(CONNECT_TIMEOUT).timeout(REQUEST_TIMEOUT);
     if !uses_tls {
         return Ok(builder.tls_certs_only([]));
@@ -29,7 +29,7 @@ pub(super) fn builder(environment: &Environment, uses_tls: bool) -> Result<Clien
 }
 
 pub(super) fn build(builder: ClientBuilder) -> Result<Client, String> {
-    builder.build().map_err(|error| quorate_http::root_cause(&error))
+    builder.build().map_err(|error| quorate_base::http::root_cause(&error))
 }
 
 /// Makes `object_store` use a client of ours.

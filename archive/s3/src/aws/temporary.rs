@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, fmt, path::PathBuf, process::Stdio, sync::Arc, 
 use async_trait::async_trait;
 use chrono::DateTime;
 use object_store::{CredentialProvider, aws::AwsCredential};
-use quorate_time::clock;
+use quorate_base::time::clock;
 use reqwest::{Client, Url, header::AUTHORIZATION};
 use serde::Deserialize;
 use tokio::{process::Command, sync::Mutex};
@@ -147,13 +147,14 @@ async fn ask(client: &Client, url: &Url, token: Option<&str>) -> Result<Vec<u8>,
         if let Some(token) = token {
             request = request.header(AUTHORIZATION, token.trim());
         }
-        let body =
-            async { quorate_http::read_body(request.send().await?.error_for_status()?, MAX_DOCUMENT).await };
+        let body = async {
+            quorate_base::http::read_body(request.send().await?.error_for_status()?, MAX_DOCUMENT).await
+        };
         match body.await {
             Ok(body) => return Ok(body.unwrap_or_default()),
             // The path of the URL is what authorises a task.
             Err(error) if attempt == AGENT_ATTEMPTS => {
-                return Err(quorate_http::causes(&error.without_url()));
+                return Err(quorate_base::http::causes(&error.without_url()));
             }
             Err(_) => tokio::time::sleep(Duration::from_millis(250) * attempt).await,
         }

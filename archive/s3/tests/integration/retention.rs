@@ -5,9 +5,9 @@ use std::{sync::Arc, thread, time::Duration};
 use chrono::{DateTime, SecondsFormat};
 use quorate_archive::{Archive, MANIFEST, Storage as _};
 use quorate_archive_s3::Bucket;
+use quorate_base::time::clock;
 use quorate_model::{Op, put};
 use quorate_s3_server::{BUCKET, Minio};
-use quorate_time::clock;
 
 use crate::bucket::storied;
 

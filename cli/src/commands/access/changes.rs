@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use quorate_admin::access::KeyState;
 use quorate_admin::access::trail::{self, Action, Recorded};
+use quorate_base::time::clock;
 use quorate_client::{Access, Hash};
-use quorate_time::clock;
 use serde::Serialize;
 use serde_json::Value;
 

@@ -1,8 +1,8 @@
 //! `quorate access close` and `open`.
 
 use quorate_admin::access::{Lockout, set_closed};
+use quorate_base::time::clock;
 use quorate_client::{Access, Micros, UnnamedCaller};
-use quorate_time::clock;
 
 use crate::confirm::ask_yes;
 use crate::error::CliError;

@@ -8,13 +8,13 @@ use quorate_admin::access::{
     AccessError, ClientKey, KeyMismatch, Revocation, WantedKey, add_key, credential, must_sign,
     next_key_signs, revoke,
 };
+use quorate_base::time::clock;
 use quorate_client::files::{
     check_place_of_secret, create_directory, plain_file, publish, read_text, write_secret,
 };
 use quorate_client::{Access, ApiKey, Credential, Error, Grant, Micros, Outcome};
 use quorate_context::identity;
 use quorate_core::access::ed25519_key;
-use quorate_time::clock;
 use serde::Serialize;
 
 use super::builders::warn_of_unrestricted_builders;

@@ -2,10 +2,10 @@
 
 use quorate_admin::access::grants_of;
 use quorate_admin::hardening::unlisted_keys;
+use quorate_base::time::clock;
 use quorate_client::Access;
 use quorate_core::access::{Grant, Role};
 use quorate_core::hardening::{AdminPublicKey, is_administrative};
-use quorate_time::clock;
 
 use crate::session::Session;
 

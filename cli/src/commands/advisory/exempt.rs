@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use clap::ArgGroup;
 use clap::builder::NonEmptyStringValueParser;
+use quorate_base::time::clock;
 use quorate_client::Micros;
 use quorate_notary::{AdvisoryError, Artifact, Error, Kind, rule};
-use quorate_time::clock;
 use serde::Serialize;
 
 use crate::args::{hash_named, parse_duration, parse_nonzero_duration, parse_until};

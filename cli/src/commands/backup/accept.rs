@@ -1,7 +1,7 @@
 //! `quorate backup accept`: ends a restore or a recovery.
 
+use quorate_base::time::rfc3339;
 use quorate_client::Micros;
-use quorate_time::rfc3339;
 use serde::Serialize;
 
 use crate::args::Global;

@@ -7,9 +7,9 @@ use std::time::Duration;
 use quorate_admin::backup::{BackupError, Follower, Metrics, is_transient};
 use quorate_archive::{Recipients, Storage};
 use quorate_archive_s3::Location;
+use quorate_base::service::Backoff;
+use quorate_base::time::clock::Stopwatch;
 use quorate_client::{BackupReport, Error};
-use quorate_service::Backoff;
-use quorate_time::clock::Stopwatch;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 

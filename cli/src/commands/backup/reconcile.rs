@@ -115,8 +115,8 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let output = global.output();
     let old_policy = policy_files::load(&args.old_policy)?;
     let parent = args.work_dir.clone().unwrap_or_else(std::env::temp_dir);
-    let work =
-        quorate_files::temporary_dir(&parent).map_err(CliError::io("create a directory in", &parent))?;
+    let work = quorate_base::files::temporary_dir(&parent)
+        .map_err(CliError::io("create a directory in", &parent))?;
     let copy = work.path().to_owned();
     let _cleanup = on_termination(move || drop(std::fs::remove_dir_all(&copy)))?;
     let source = args.open(global, &old_policy, work.path())?;

@@ -20,7 +20,8 @@ pub(super) struct ChartFile {
 
 impl ChartFile {
     pub(super) fn create(path: &Path) -> Result<Self, CliError> {
-        let file = quorate_files::options(quorate_files::Readers::Everyone).truncate(true).open(path);
+        let file =
+            quorate_base::files::options(quorate_base::files::Readers::Everyone).truncate(true).open(path);
         let file = file.map_err(CliError::io("create the chart", path))?;
         Ok(Self { path: path.to_owned(), file })
     }

@@ -8,6 +8,7 @@ use std::io::{self, Write as _};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 
+use quorate_base::time::clock;
 use quorate_client::files::create_directory;
 use quorate_config::NodeConfig;
 use quorate_config::cluster::{Cluster, SettingsFile};
@@ -15,7 +16,6 @@ use quorate_config::provision::{
     CLUSTER_FILE, CONFIG_FILE, DEVELOPMENT_NAME, NodePlan, OPERATOR, Plan, RECOVERY, provision,
     provision_unhardened,
 };
-use quorate_time::clock;
 
 use super::gateway::SIGSTORE;
 use super::node::DevNode;
@@ -53,7 +53,7 @@ impl Folder {
         create_directory(path)?;
         let path = path.canonicalize().map_err(CliError::io("use directory", path))?;
         let file = path.join(LOCK);
-        let lock = quorate_files::options(quorate_files::Readers::Owner).read(true).open(&file);
+        let lock = quorate_base::files::options(quorate_base::files::Readers::Owner).read(true).open(&file);
         let mut lock = lock.map_err(CliError::io("open", &file))?;
         match lock.try_lock() {
             Ok(()) => {}
@@ -159,7 +159,7 @@ impl Folder {
         let entries = fs::read_dir(&making).map_err(CliError::io("list", &making))?;
         for entry in entries {
             let entry = entry.map_err(CliError::io("list", &making))?;
-            quorate_files::rename(&entry.path(), &self.path.join(entry.file_name()))
+            quorate_base::files::rename(&entry.path(), &self.path.join(entry.file_name()))
                 .map_err(CliError::io("move", entry.path()))?;
         }
         fs::remove_dir(&making).map_err(CliError::io("remove", &making))

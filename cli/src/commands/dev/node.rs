@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use quorate_time::clock::Stopwatch;
+use quorate_base::time::clock::Stopwatch;
 use tokio::process::{Child, ChildStdin, Command};
 
 use crate::error::CliError;
@@ -53,7 +53,8 @@ pub(super) struct End {
 impl NodeProcess {
     /// Starts `program server --config …`, in a process group of its own, so that Ctrl-C reaches only the parent.
     pub(super) fn start(program: &Path, node: DevNode, early_ends: u32) -> Result<Self, CliError> {
-        let log = quorate_files::options(quorate_files::Readers::Owner).append(true).open(&node.log);
+        let log =
+            quorate_base::files::options(quorate_base::files::Readers::Owner).append(true).open(&node.log);
         let log = log.map_err(CliError::io("open", &node.log))?;
         let mut process = Command::new(program)
             .args(["server", "--until-stdin-closes", "--config"])

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures::future::{join_all, select_all};
+use quorate_base::time::clock::Stopwatch;
 use quorate_net::http::probe;
-use quorate_time::clock::Stopwatch;
 
 use super::node::{DevNode, End, NodeProcess};
 use crate::error::CliError;

@@ -1,8 +1,8 @@
 //! `quorate doctor`: whether a restore or a recovery awaits acceptance.
 
+use quorate_base::time::rfc3339;
 use quorate_client::{Client, Micros};
 use quorate_config::check::Finding;
-use quorate_time::rfc3339;
 
 const CHECK: &str = "restore";
 

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use quorate_base::time::{clock, rfc3339_secs};
 use quorate_client::Client;
 use quorate_config::check::Finding;
 use quorate_gateway::expiring_signers;
 use quorate_sigstore::Log;
-use quorate_time::{clock, rfc3339_secs};
 
 const LIMIT: Duration = Duration::from_secs(3);
 

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use quorate_base::time::clock::Stopwatch;
 use quorate_client::Error as ClientError;
 use quorate_config::check::Finding;
 use quorate_notary::{Error, Migration, Notary};
-use quorate_time::clock::Stopwatch;
 
 use crate::output::text;
 use crate::session::Session;

@@ -6,9 +6,9 @@ use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 
 use quorate_admin::retention::{self, ArchiveAccess, ListForm, Row, Scope, Selection, TrailPlan};
+use quorate_base::time::clock;
 use quorate_client::Micros;
 use quorate_client::files::write_atomically;
-use quorate_time::clock;
 
 use super::apply::Erasure;
 use crate::args::{Global, KeyAs, TrailArgs, parse_since};

@@ -41,13 +41,13 @@ impl Gateway {
     /// `None` if no gateway was given.
     pub(super) fn client(&self, timeout: Duration) -> Result<Option<Connection>, CliError> {
         let Some(base) = &self.admission else { return Ok(None) };
-        let mut builder = quorate_http::client().timeout(timeout);
+        let mut builder = quorate_base::http::client().timeout(timeout);
         if let Some(path) = &self.admission_cacert {
             let invalid = |error: &dyn std::error::Error| {
                 CliError::usage(format!("{}: {error}", path.display()), "give --admission-cacert a PEM file")
             };
             let parsed =
-                quorate_http::tls::certificates(&read_list(path)?).map_err(|error| invalid(&error))?;
+                quorate_base::http::tls::certificates(&read_list(path)?).map_err(|error| invalid(&error))?;
             let roots: Result<Vec<_>, _> = parsed.iter().map(|der| Certificate::from_der(der)).collect();
             builder = builder.tls_certs_only(roots.map_err(|error| invalid(&error))?);
         } else if base.scheme() == "http" {
@@ -58,7 +58,7 @@ impl Gateway {
             // A redirect would carry the token to another host.
             builder = builder.default_headers(token_header(path, base)?).redirect(redirect::Policy::none());
         }
-        let client = builder.build().map_err(|error| CliError::other(quorate_http::causes(&error)))?;
+        let client = builder.build().map_err(|error| CliError::other(quorate_base::http::causes(&error)))?;
         Ok(Some(Connection { client, url: format!("{}/{PATH}", base.as_str().trim_end_matches('/')) }))
     }
 }
@@ -125,13 +125,13 @@ impl Connection {
     }
 
     async fn listing(&self) -> Result<Pods, String> {
-        let failed = |error: reqwest::Error| quorate_http::causes(&error);
+        let failed = |error: reqwest::Error| quorate_base::http::causes(&error);
         let response = self.client.get(&self.url).send().await.map_err(failed)?;
         if response.status() == StatusCode::UNAUTHORIZED {
             return Err("the gateway requires the listing's token in --admission-token-file".to_owned());
         }
         let response = response.error_for_status().map_err(failed)?;
-        let body = quorate_http::read_body(response, MAX_LISTING_BYTES).await.map_err(failed)?;
+        let body = quorate_base::http::read_body(response, MAX_LISTING_BYTES).await.map_err(failed)?;
         let listing = body.and_then(|body| serde_json::from_slice(&body).ok());
         listing.ok_or_else(|| "the response is not the listing of an admission gateway".to_owned())
     }

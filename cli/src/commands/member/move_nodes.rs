@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_base::time::clock;
 use quorate_client::{Members, MovedNode};
 use quorate_cluster::membership::Goal;
 use quorate_config::NodeConfig;
 use quorate_config::addresses::{self, NewAddress};
 use quorate_config::provision::CONFIG_FILE;
-use quorate_time::clock;
 use serde::Serialize;
 
 use super::change::{Change, wait_for};

@@ -7,8 +7,8 @@ use std::num::NonZeroU64;
 use std::time::Duration;
 
 use console::Term;
+use quorate_base::time::clock::{self, Stopwatch};
 use quorate_client::Status;
-use quorate_time::clock::{self, Stopwatch};
 use serde::Serialize;
 
 use super::{Judgement, Survey, all_notes, conclude, heading, judge, judgement, survey};

@@ -37,7 +37,7 @@ pub(super) async fn within<T: Send + 'static>(
     limit: Duration,
     work: impl AsyncFnOnce(PathBuf) -> Result<Option<T>, CliError> + Send + 'static,
 ) -> Result<Option<T>, CliError> {
-    let directory = quorate_files::temporary_dir(&std::env::temp_dir())
+    let directory = quorate_base::files::temporary_dir(&std::env::temp_dir())
         .map_err(CliError::io("create a directory in", std::env::temp_dir()))?;
     let (scratch, runtime) = (directory.path().join("copy.sqlite"), Handle::current());
     let (mut sender, receiver) = oneshot::channel();

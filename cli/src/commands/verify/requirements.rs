@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::time::Duration;
 
+use quorate_base::time::clock;
 use quorate_client::{CertifiedCheckpoint, Signers, VerifiedReceipt};
 use quorate_core::name::Origin;
 use quorate_core::policy::MAX_CLOCK_SKEW_S;
-use quorate_time::clock;
 
 use crate::args::Global;
 use crate::error::CliError;

@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::service::Backoff;
 use quorate_client::files::FileError;
 use quorate_client::{Client, ClientBuilder, Error, Micros};
 use quorate_core::login::{Token, audience_for};
-use quorate_service::Backoff;
 use tokio::sync::{Notify, watch};
 
 use super::error::LoginError;

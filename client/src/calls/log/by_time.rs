@@ -3,13 +3,13 @@
 //! The times of a ledger's leaves never decrease, so a binary search finds the position. Every leaf that the search
 //! reads is proven under one certified checkpoint, including the two on either side of the result.
 
+use quorate_base::time::clock::Deadline;
 use quorate_core::answer::AnswerError;
 use quorate_core::entry::Leaf;
 use quorate_core::hash::{Hash, leaf_hash};
 use quorate_core::position::{LogIndex, Micros, TreeSize};
 use quorate_core::proof::inclusion;
 use quorate_proto::convert::LeafAt;
-use quorate_time::clock::Deadline;
 
 use crate::error::{Distrust, Error};
 use crate::ledger::Ledger;

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use prost::Message as _;
+use quorate_base::time::clock::Deadline;
 use quorate_proto::v1::{self, ledger_client::LedgerClient};
-use quorate_time::clock::Deadline;
 use tonic::Code;
 use tonic::transport::Channel;
 

@@ -6,8 +6,8 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures::StreamExt as _;
+use quorate_base::time::clock::Deadline;
 use quorate_proto::v1::{self, ledger_client::LedgerClient};
-use quorate_time::clock::Deadline;
 use tokio::sync::mpsc;
 use tonic::transport::Channel;
 

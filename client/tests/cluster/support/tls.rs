@@ -37,7 +37,7 @@ impl Authority {
         let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let params = CertificateParams::new(["localhost".to_owned()]).unwrap();
         let chain = vec![params.signed_by(&key, &issuer).unwrap().der().clone()];
-        let server = ServerConfig::builder_with_provider(Arc::new(quorate_http::tls::provider()))
+        let server = ServerConfig::builder_with_provider(Arc::new(quorate_base::http::tls::provider()))
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_client_cert_verifier(Arc::new(AnyClient))

@@ -6,9 +6,9 @@
 use std::{sync::Mutex, time::Duration};
 
 use bytes::Bytes;
+use quorate_base::time::expiry::Validity;
 use quorate_core::{login::TokenId, position::Micros};
 use quorate_runtime::sync::lock;
-use quorate_time::expiry::Validity;
 use rustls_pki_types::{CertificateDer, UnixTime};
 use webpki::{ALL_VERIFICATION_ALGS, EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 use x509_parser::{extensions::GeneralName, prelude::X509Certificate};

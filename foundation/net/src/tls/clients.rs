@@ -9,8 +9,8 @@
 
 use std::sync::Arc;
 
+use quorate_base::verify_handshake_signatures;
 use quorate_core::{access::credential_id, hash::Hash, name::ClusterId, position::NodeId};
-use quorate_http::verify_handshake_signatures;
 use rustls::{
     DistinguishedName, Error, RootCertStore,
     crypto::{CryptoProvider, WebPkiSupportedAlgorithms},

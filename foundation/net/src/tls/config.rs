@@ -7,9 +7,9 @@ use std::{
     time::Duration,
 };
 
+use quorate_base::http::tls::certificates;
+use quorate_base::time::expiry::Validity;
 use quorate_core::{name::ClusterId, position::Micros};
-use quorate_http::tls::certificates;
-use quorate_time::expiry::Validity;
 use rustls::{
     RootCertStore, ServerConfig,
     client::{WebPkiServerVerifier, danger::ServerCertVerifier},
@@ -29,7 +29,7 @@ use super::{
 pub(super) const ALPN_HTTP2: &[u8] = b"h2";
 
 pub(super) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(quorate_http::tls::provider())
+    Arc::new(quorate_base::http::tls::provider())
 }
 
 pub struct Credentials {

@@ -12,8 +12,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use quorate_base::files::Readers;
 use quorate_core::text;
-use quorate_files::Readers;
 use zeroize::Zeroizing;
 
 /// Permission bits of group and others.
@@ -29,7 +29,7 @@ const MAX_FILE_LEN: u64 = 1 << 20;
 /// # Errors
 /// [`FileError::Io`], or [`FileError::OpenDirectory`] if it exists and others may enter it.
 pub fn create_private_dir(path: &Path) -> Result<(), FileError> {
-    let made = quorate_files::create_dir(path, Readers::Owner);
+    let made = quorate_base::files::create_dir(path, Readers::Owner);
     made.map_err(|source| FileError::io("create the directory", path, source))?;
     check_private_dir(path)
 }
@@ -55,7 +55,8 @@ pub fn check_private_dir(path: &Path) -> Result<(), FileError> {
 /// # Errors
 /// [`FileError::Io`]; in particular if the file exists, since a key is never overwritten.
 pub fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
-    quorate_files::create(path, bytes, Readers::Owner).map_err(|source| FileError::io("write", path, source))
+    quorate_base::files::create(path, bytes, Readers::Owner)
+        .map_err(|source| FileError::io("write", path, source))
 }
 
 /// Writes something public, such as a certificate, to a new file and syncs it.
@@ -63,7 +64,7 @@ pub fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
 /// # Errors
 /// [`FileError::Io`]; in particular if the file exists.
 pub fn write_public(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
-    quorate_files::create(path, bytes, Readers::Everyone)
+    quorate_base::files::create(path, bytes, Readers::Everyone)
         .map_err(|source| FileError::io("write", path, source))
 }
 

@@ -12,9 +12,9 @@ use std::{
     time::Duration,
 };
 
+use quorate_base::time::expiry::Validity;
 use quorate_core::position::Micros;
 use quorate_runtime::{clock::Clock, sync::lock};
-use quorate_time::expiry::Validity;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tokio::sync::Notify;

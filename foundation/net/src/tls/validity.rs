@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
+use quorate_base::time::expiry::{Successors, Validity};
 use quorate_core::position::Micros;
-use quorate_time::expiry::{Successors, Validity};
 use rustls_pki_types::{CertificateDer, pem::PemObject as _};
 use x509_parser::{prelude::X509Certificate, time::ASN1Time};
 

@@ -6,8 +6,8 @@
 
 use std::{io, sync::Arc};
 
+use quorate_base::verify_handshake_signatures;
 use quorate_core::position::NodeId;
-use quorate_http::verify_handshake_signatures;
 use rustls::{
     CertificateError, DistinguishedName, Error, OtherError, RootCertStore,
     client::{

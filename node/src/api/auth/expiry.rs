@@ -1,16 +1,16 @@
-//! Finds the credentials that are [due](quorate_time::expiry), tells their holders, and counts them for the metrics.
+//! Finds the credentials that are [due](quorate_base::time::expiry), tells their holders, and counts them for the metrics.
 //!
 //! The cluster has no list of operator certificates or of those that an issuer's CA signs, so a node knows only the ones that
 //! were presented to it. The counts name no principal, because the HTTP port does not authenticate its callers.
 
+use quorate_base::time::{
+    expiry::{CredentialKind, Successors, Validity},
+    rfc3339_secs,
+};
 use quorate_core::{
     access::{CredentialRecord, credential_key},
     hash::Hash,
     position::Micros,
-};
-use quorate_time::{
-    expiry::{CredentialKind, Successors, Validity},
-    rfc3339_secs,
 };
 use tonic::{Response, metadata::MetadataMap};
 

@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeMap, sync::Mutex};
 
+use quorate_base::time::expiry::{Reminders, Validity, is_within_a_day};
 use quorate_core::{hash::Hash, position::Micros};
-use quorate_time::expiry::{Reminders, Validity, is_within_a_day};
 
 use crate::sync::lock;
 

@@ -1,15 +1,15 @@
-//! Checks for credentials that are [due](quorate_time::expiry) for replacement.
+//! Checks for credentials that are [due](quorate_base::time::expiry) for replacement.
 
 use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
+use quorate_base::time::expiry::{Successors, Validity};
+use quorate_base::time::{clock, rfc3339_secs};
 use quorate_client::{Access, Client, Credential, CredentialKind, Hash, Micros, ReadOptions};
 use quorate_config::check::Finding;
 use quorate_core::access::credential_key;
 use quorate_core::name::LedgerName;
 use quorate_net::tls::first_to_expire;
-use quorate_time::expiry::{Successors, Validity};
-use quorate_time::{clock, rfc3339_secs};
 use tokio::time::{Instant, timeout_at};
 
 const KEYS: &str = "key expiry";

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use quorate_archive::{Block, Export, FrozenLedger, Identities, Transaction};
 use quorate_archive_s3::Location;
+use quorate_base::time::clock;
 use quorate_client::files::FileError;
 use quorate_client::{CheckpointOptions, Client, Micros, OpKind, TreeSize};
 use quorate_core::dropped::is_location;
@@ -17,7 +18,6 @@ use quorate_core::name::LedgerName;
 use quorate_keys::registry::RANGE;
 use quorate_notary::Verdict;
 use quorate_notary::rule::Slot;
-use quorate_time::clock;
 
 use super::copy::{CHECKPOINT_WITHIN, Progress};
 use super::erased::recorded_erasures;

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use quorate_archive::{ArchiveError, Published, Recipients, Storage, Writer};
+use quorate_base::time::clock::Stopwatch;
 use quorate_client::{Client, Error, TreeSize, TrustStore};
 use quorate_core::name::LedgerName;
-use quorate_time::clock::Stopwatch;
 
 use super::create::epoch_proofs;
 use super::error::{BackupError, Unreached};

@@ -5,11 +5,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_base::time::clock::Stopwatch;
 use quorate_core::name::LedgerName;
 use quorate_core::tree::tile::TileKind;
 use quorate_net::http::{self, Deadlines, HttpSource, ProbeAnswer, SourceError};
 use quorate_net::tls::{self, Limits, ListenError, Security};
-use quorate_time::clock::Stopwatch;
 
 /// Half of them are served at a time.
 const CONNECTIONS: usize = 32;

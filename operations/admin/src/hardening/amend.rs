@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use quorate_base::time::clock;
 use quorate_client::{Client, Error, Hash};
 use quorate_core::access::{OPERATOR, Right};
 use quorate_core::hardening::{AdminKey, HardeningRecord, SystemView};
-use quorate_time::clock;
 use quorate_trail::names;
 
 use super::error::HardenError;

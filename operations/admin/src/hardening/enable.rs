@@ -1,11 +1,11 @@
 //! The upgrade step: hardens a running cluster unless it is hardened, and makes it require signed writes.
 
 use prost::Message as _;
+use quorate_base::time::clock;
 use quorate_client::{Client, Hash, Micros};
 use quorate_core::access::credential_id;
 use quorate_core::hardening::{AdminKey, HARDENING_KEY, HardeningRecord, SystemRecords, SystemView};
 use quorate_core::name::LedgerName;
-use quorate_time::clock;
 
 use super::error::HardenError;
 use super::keys::{KeyReference, extended, unlisted_keys};

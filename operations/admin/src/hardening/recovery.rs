@@ -63,7 +63,7 @@ impl RecoveryFiles {
             }
         }
         // An interrupted run may have created any of the directories without syncing it.
-        let sync = || self.directory.canonicalize()?.ancestors().try_for_each(quorate_files::sync);
+        let sync = || self.directory.canonicalize()?.ancestors().try_for_each(quorate_base::files::sync);
         sync().map_err(FileError::io("sync", &self.directory))?;
         Ok(public_key)
     }

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::join_all;
+use quorate_base::time::clock::Stopwatch;
 use quorate_client::{Error, Ledger, PutOptions, Transaction};
-use quorate_time::clock::Stopwatch;
 use quorate_trail::{EventRef, Trail};
 
 use super::error::RetentionError;

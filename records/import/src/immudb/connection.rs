@@ -65,7 +65,7 @@ pub(super) enum Failure {
 
 impl Failure {
     fn unreachable(error: &(dyn std::error::Error + 'static)) -> Self {
-        Self::Unreachable(quorate_http::root_cause(error))
+        Self::Unreachable(quorate_base::http::root_cause(error))
     }
 
     /// `next` is what to try if the server has refused.
@@ -173,8 +173,8 @@ fn route(server: &Server) -> Result<(ClientBuilder, Url), Error> {
         }
     }
     let builder = match url.domain().zip(dialled) {
-        Some((name, addresses)) => quorate_http::client().resolve_to_addrs(name, &addresses),
-        None => quorate_http::client(),
+        Some((name, addresses)) => quorate_base::http::client().resolve_to_addrs(name, &addresses),
+        None => quorate_base::http::client(),
     };
     Ok((builder, url))
 }

@@ -4,8 +4,8 @@ use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use quorate_base::files::Readers;
 use quorate_client::files::{FileError, create_directory};
-use quorate_files::Readers;
 use rusqlite::types::{Assign, ValueRef};
 use rusqlite::{Connection, OpenFlags, OptionalExtension as _, Statement, ToSql, params_from_iter};
 
@@ -39,7 +39,7 @@ impl Sqlite {
             create_directory(directory)?;
         }
         let open = |path: &Path| {
-            quorate_files::options(Readers::Owner).open(path).map_err(FileError::io("open", path))
+            quorate_base::files::options(Readers::Owner).open(path).map_err(FileError::io("open", path))
         };
         drop(open(path)?);
         let lock_path = path.with_added_extension("lock");

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use quorate_base::time::rfc3339;
 use quorate_client::Hash;
 use quorate_keys::registry::ATTESTATION;
 use quorate_notary::rule::{Contents, Document, Exception, Profile, RangeMatch};
 use quorate_notary::{Assessment, Identity, Kind, Review, Verdict};
-use quorate_time::rfc3339;
 use quorate_verdict::{Enforcement, Rule};
 
 use super::nesting::{Components, name_of, sboms};

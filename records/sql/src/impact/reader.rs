@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use quorate_base::time::clock;
 use quorate_client::{Authority, LogIndex, Mark, Revision};
 use quorate_core::seal::is_amendment;
 use quorate_keys::registry::{ATTESTATION, DIGEST_ALIAS};
 use quorate_notary::rule::{Content, Facts, Write};
-use quorate_time::clock;
 
 use crate::cell::Cell;
 use crate::database::Database;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::fs;
 
+use quorate_base::time::clock;
 use quorate_client::{Micros, PutOptions, Revision, Transaction};
 use quorate_core::hash::sha256;
 use quorate_mirror::{Cell, Impact, Subject};
 use quorate_notary::{Artifact, Artifacts, Claim, NotarizeOptions, Notary, Record, Source};
-use quorate_time::clock;
 use quorate_verdict::{Enforcement, GatePolicy, Support, evaluate};
 use rusqlite::Connection;
 use serde_json::{Value, json};

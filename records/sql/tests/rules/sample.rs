@@ -6,11 +6,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use quorate_base::time::clock;
 use quorate_client::{Ledger, Micros, PutOptions, Revision, Transaction};
 use quorate_memory::MemoryCluster;
 use quorate_mirror::{Mirror, Snapshot, Target};
 use quorate_notary::{Artifacts, NotarizeOptions, Notary, Source};
-use quorate_time::clock;
 use tempfile::TempDir;
 
 /// Part of every value that is erased.
@@ -64,7 +64,8 @@ impl Sample {
     pub(crate) async fn notarize_with_sbom(&self) {
         fs::write(self.path("app"), "app\n").unwrap();
         let artifacts = Artifacts::hash([Source::Path(self.path("app"))]).await.unwrap();
-        let sbom = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../supply-chain/verdict/tests/sboms/app.cdx.json");
+        let sbom =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../../supply-chain/verdict/tests/sboms/app.cdx.json");
         let options = NotarizeOptions { sbom: Some(sbom), ..NotarizeOptions::default() };
         Notary::new(self.ledger.clone()).notarize(&artifacts, &options).await.unwrap();
     }

@@ -2,13 +2,13 @@
 
 use std::fs;
 
+use quorate_base::time::clock;
 use quorate_client::{Micros, Transaction};
 use quorate_core::access::Role;
 use quorate_core::hash::sha256;
 use quorate_mirror::{Cell, PackageQuery, Usage};
 use quorate_notary::rule::MAX_DEPTH;
 use quorate_notary::{Artifact, Claim, Record, Status};
-use quorate_time::clock;
 use rusqlite::Connection;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha512};

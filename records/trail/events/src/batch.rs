@@ -9,13 +9,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_base::time::clock;
 use quorate_client::{
     Error as ClientError, Ledger, LogIndex, Micros, Outcome, Precondition, PutOptions, ReadOptions,
     Transaction,
 };
 use quorate_core::hash::sha256;
 use quorate_keys::registry::EVENT;
-use quorate_time::clock;
 use quorate_trail::{Lookup, Route, find_request};
 use tokio::time::Instant;
 

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt as _;
+use quorate_base::time::clock;
 use quorate_client::{
     BoxStream, Delivery, Error as ClientError, EventStream, KeyState, Ledger, LogIndex, Micros, OpKind,
     OperationRecord, ReadOptions, Revision, TransactionRecord,
 };
 use quorate_core::display;
-use quorate_time::clock;
 use quorate_trail::{Erasures, EventRef, Member, Trail};
 use tokio::time::{Instant, timeout_at};
 

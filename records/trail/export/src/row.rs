@@ -125,5 +125,5 @@ fn describe(attributes: &[u8]) -> (String, String) {
 }
 
 pub(crate) fn rfc3339(time: Micros) -> String {
-    if time.get() <= LAST_TIME { quorate_time::rfc3339(time) } else { time.get().to_string() }
+    if time.get() <= LAST_TIME { quorate_base::time::rfc3339(time) } else { time.get().to_string() }
 }

@@ -31,7 +31,7 @@ impl Fixture {
     }
 
     async fn exempt(&self, name: &str) {
-        let expires = Micros::new(quorate_time::clock::now().get() + 3_600_000_000);
+        let expires = Micros::new(quorate_base::time::clock::now().get() + 3_600_000_000);
         self.notary.exempt(&artifact(name).all()[0], ADVISORY, expires, "a test").await.unwrap();
     }
 }

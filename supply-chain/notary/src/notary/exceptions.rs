@@ -25,7 +25,7 @@ impl Notary {
         if reason.trim().is_empty() {
             return Err(AdvisoryError::NoReason.into());
         }
-        if expires <= quorate_time::clock::now() {
+        if expires <= quorate_base::time::clock::now() {
             return Err(AdvisoryError::Expired.into());
         }
         let mut lookup = Lookup::new(self).quiet();

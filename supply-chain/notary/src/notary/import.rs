@@ -118,7 +118,7 @@ async fn plan<'a>(
     imported: &mut Imported,
 ) -> Result<Vec<Batch<'a>>, Error> {
     let updates = lookup.complete(|facts| facts.updates(advisories, authority)).await?;
-    let now = quorate_time::clock::now();
+    let now = quorate_base::time::clock::now();
     let mut batches = Vec::<Batch<'_>>::new();
     for (&advisory, update) in advisories.iter().zip(updates) {
         let writes = update.ranges.len() + usize::from(update.decision.is_some());

@@ -112,7 +112,7 @@ async fn look_up(
 /// The values of all records that can have granted the login for a transaction at this time. An erased one is `None`.
 async fn records(client: &Client, login: &Login, time: Micros) -> Result<Vec<Option<Vec<u8>>>, Error> {
     let key_at =
-        |time| format!("{AUDIT_LOGIN_PREFIX}{}", quorate_time::rfc3339(Micros::new(time))).into_bytes();
+        |time| format!("{AUDIT_LOGIN_PREFIX}{}", quorate_base::time::rfc3339(Micros::new(time))).into_bytes();
     let first = key_at(time.get().saturating_sub(MAX_LOGIN + CLOCK_SKEW));
     let end = Some(key_at(time.get().saturating_add(CLOCK_SKEW)));
     let suffix = format!("/{}", login.key_id);

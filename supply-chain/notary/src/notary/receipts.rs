@@ -5,11 +5,11 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_base::files::{Draft, Readers};
 use quorate_client::files::FileError;
 use quorate_client::{Hash, LogIndex, Receipt, VerifiedReceipt};
 use quorate_core::answer::{Contents, Meta, RevealedOperation, TransactionProof};
 use quorate_core::entry::Operation;
-use quorate_files::{Draft, Readers};
 
 use super::handle::Notary;
 use crate::error::Error;

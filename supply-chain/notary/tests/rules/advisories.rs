@@ -19,7 +19,7 @@ fn sbom(purl: &str, sha256: &str) -> String {
 }
 
 fn tomorrow() -> Micros {
-    Micros::new(quorate_time::clock::now().get() + 86_400_000_000)
+    Micros::new(quorate_base::time::clock::now().get() + 86_400_000_000)
 }
 
 #[tokio::test]

@@ -81,10 +81,10 @@ impl Rotation {
         let kept_key =
             previous.filter(|key| is_kept || !log.opened.has_key(key)).map(|key| self.key_file(&key, "old"));
         if let Some(kept) = &kept_key {
-            quorate_files::rename(&installed, kept).map_err(FileError::io("move", &installed))?;
+            quorate_base::files::rename(&installed, kept).map_err(FileError::io("move", &installed))?;
         }
         let saved = self.key_file(log.descriptor().key.public_key(), "new");
-        quorate_files::rename(&saved, &installed).map_err(FileError::io("replace", &installed))?;
+        quorate_base::files::rename(&saved, &installed).map_err(FileError::io("replace", &installed))?;
         Ok(Rotated { log, was_resumed, kept_key })
     }
 

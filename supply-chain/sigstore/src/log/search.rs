@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use futures::{StreamExt as _, TryStreamExt as _};
+use quorate_base::time::rfc3339;
 use quorate_client::{LogIndex, Micros, Query, ReadOptions};
 use quorate_notary::Artifact;
 use quorate_signature::HashAlgorithm;
-use quorate_time::rfc3339;
 use serde::{Serialize, Serializer};
 use serde_json::json;
 

@@ -11,12 +11,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
+use quorate_base::time::clock::now;
 use quorate_client::{Hash, Micros, Precondition, PutOptions, ReadOptions, SignedNote, Transaction};
 use quorate_core::entry::MAX_OPS;
 use quorate_core::note::NoteSignature;
 use quorate_core::tree::Frontier;
 use quorate_signature::SecretKey;
-use quorate_time::clock::now;
 use serde_json::json;
 use tokio::sync::{mpsc, oneshot};
 

@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
+use quorate_base::time::rfc3339;
 use quorate_client::Micros;
-use quorate_time::rfc3339;
 
 use super::credential::Credential;
 use super::registry::{Signers, Standing, VERIFICATION_SKEW};

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+use quorate_base::time::clock::now;
+use quorate_base::time::rfc3339;
 use quorate_client::Micros;
-use quorate_time::clock::now;
-use quorate_time::rfc3339;
 use serde::{Deserialize, Serialize};
 
 use super::credential::{Credential, SignerId};

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use quorate_base::time::rfc3339_secs;
 use quorate_client::Micros;
 use quorate_core::hash::sha256;
-use quorate_time::rfc3339_secs;
 use rustls_pki_types::{CertificateDer, UnixTime};
 use x509_parser::asn1_rs::oid;
 use x509_parser::extensions::{CtVersion, ParsedExtension, SignedCertificateTimestamp};

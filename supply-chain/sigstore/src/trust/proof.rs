@@ -1,8 +1,8 @@
 //! Combines the checks of a bundle into the proof of when its signature existed.
 
+use quorate_base::time::rfc3339_secs;
 use quorate_client::Micros;
 use quorate_signature::PublicKey;
-use quorate_time::rfc3339_secs;
 
 use super::body::Signed;
 use super::chain::{self, Usage};

@@ -2,9 +2,9 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_base::time::clock::now;
 use quorate_client::{LogIndex, Micros};
 use quorate_sigstore::{Credential, Rule, SignerId, Signers};
-use quorate_time::clock::now;
 use rcgen::{CertificateParams, CustomExtension, SanType, SigningKey as _};
 use serde_json::json;
 

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_base::time::rfc3339_secs;
 use quorate_core::hash::sha256;
 use quorate_sigstore::{PublicKey, TrustedRoot};
-use quorate_time::rfc3339_secs;
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, CustomExtension, DnType, ExtendedKeyUsagePurpose,
     IsCa, KeyPair, PublicKeyData as _, SanType, SigningKey as _, date_time_ymd,

@@ -1,7 +1,7 @@
 //! What a trusted root proves about a bundle. Each refusal differs from an accepted bundle in one respect, and must give that reason.
 
+use quorate_base::time::rfc3339_secs;
 use quorate_sigstore::{Error, Proof, TrustedRoot};
-use quorate_time::rfc3339_secs;
 use rcgen::{ExtendedKeyUsagePurpose, KeyPair};
 use serde_json::{Value, json};
 

@@ -31,7 +31,7 @@ pub(crate) struct Signature {
 }
 
 pub(crate) fn now_secs() -> u64 {
-    quorate_time::clock::now().as_secs()
+    quorate_base::time::clock::now().as_secs()
 }
 
 pub(crate) fn document(bundle: &Value) -> Document {

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use quorate_base::time::clock;
 use quorate_client::{KeyState, Micros, Precondition, PutOptions, ReadOptions, Transaction};
 use quorate_memory::MemoryCluster;
-use quorate_time::clock;
 
 use crate::support::{get, put};
 

@@ -136,7 +136,7 @@ fn parse(certificate: &[u8]) -> Result<X509Certificate<'_>, CertificateError> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_http::tls;
+    use quorate_base::http::tls;
     use rcgen::{
         BasicConstraints, CertificateParams, CertifiedIssuer, DnType, GeneralSubtree, IsCa, KeyPair,
         NameConstraints, date_time_ymd,

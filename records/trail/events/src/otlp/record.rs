@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use prost::Message as _;
-use quorate_time::rfc3339_nanos;
+use quorate_base::time::rfc3339_nanos;
 use serde::{Serialize, Serializer};
 
 use super::messages::{AnyValue, KeyValue, LogRecord, Resource, Scope};

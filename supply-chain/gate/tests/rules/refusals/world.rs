@@ -9,6 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures::TryStreamExt as _;
 use quorate_admin::retention::{self, Selection};
+use quorate_base::time::clock;
 use quorate_client::{
     Client, HistoryEntry, Ledger, LogIndex, LogRecord, Mark, Micros, OpKind, PutOptions, ReadOptions,
     Transaction,
@@ -21,7 +22,6 @@ use quorate_notary::{Claim, NotarizeOptions, Notary, Retractable, Verdict};
 use quorate_sigstore::{
     Attestations, Document, Log, PublicKey, Rule, SecretKey, Sequencer, Setup, Submission,
 };
-use quorate_time::clock;
 use rcgen::{KeyPair, PublicKeyData as _, SigningKey as _};
 use serde_json::json;
 

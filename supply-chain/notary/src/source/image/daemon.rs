@@ -75,7 +75,7 @@ impl Daemon {
             .socket(&host.to_string_lossy(), user_dir.map(PathBuf::from))
             .ok_or_else(|| ImageError::UnsupportedHost { program, variable, image: image.to_owned() })?;
         fetch(&socket, image).map_err(|error| {
-            let cause = quorate_http::root_cause(&*error);
+            let cause = quorate_base::http::root_cause(&*error);
             ImageError::Export { program, variable, image: image.to_owned(), socket, cause }
         })
     }
@@ -100,7 +100,7 @@ fn fetch(socket: &Path, image: &str) -> Result<Export, Failure> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let (response, digests) = runtime.block_on(async {
         // There is no TLS, so the machine needs no certificates of authorities.
-        let client = quorate_http::client().unix_socket(socket).no_proxy().tls_certs_only([]);
+        let client = quorate_base::http::client().unix_socket(socket).no_proxy().tls_certs_only([]);
         let client = client.read_timeout(SILENCE).build()?;
         // By its ID, because the export of a name without a tag has the images of all tags.
         let found = tokio::time::timeout(LOOKUP, inspect(&client, image)).await;

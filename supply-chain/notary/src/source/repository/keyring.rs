@@ -7,8 +7,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use quorate_base::files::{Draft, Readers};
 use quorate_client::files::read_list;
-use quorate_files::{Draft, Readers};
 
 use super::location::Location;
 use super::openpgp;
@@ -72,7 +72,7 @@ impl Keyring {
     }
 
     fn examine(&self, signatures: &[Vec<u8>], data: &[u8]) -> io::Result<Vec<Finding>> {
-        let home = quorate_files::temporary_dir(&std::env::temp_dir())?;
+        let home = quorate_base::files::temporary_dir(&std::env::temp_dir())?;
         let write = |name: &str, bytes: &[u8]| {
             Draft::new(&home.path().join(name), Readers::Owner)?.with(bytes)?.replace_unsynced()
         };

@@ -40,7 +40,7 @@ impl Location {
     pub(super) fn is_local(&self) -> bool {
         match self {
             Self::Path(_) => true,
-            Self::Url(url) => quorate_http::is_loopback(url),
+            Self::Url(url) => quorate_base::http::is_loopback(url),
         }
     }
 

@@ -43,7 +43,7 @@ pub(super) fn read_verified(directory: &Location, keyring: &Keyring) -> Result<O
         return Ok(None);
     };
     let text = String::from_utf8_lossy(&text).into_owned();
-    let now_seconds = i64::try_from(quorate_time::clock::now().get() / 1_000_000).unwrap_or(i64::MAX);
+    let now_seconds = i64::try_from(quorate_base::time::clock::now().get() / 1_000_000).unwrap_or(i64::MAX);
     check_expiry(&text, now_seconds).map_err(|problem| file.unverified(problem))?;
     Ok(Some(text))
 }

@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use quorate_base::http::is_loopback;
 use quorate_core::hash::Hash;
-use quorate_http::is_loopback;
 use reqwest::header::HeaderValue;
 use reqwest::{StatusCode, Url};
 use tokio::sync::{OnceCell, Semaphore};

@@ -98,7 +98,7 @@ impl Setup {
     /// Uploads a manifest under `name`, or a blob.
     #[tokio::main(flavor = "current_thread")]
     async fn push(&self, registry: &Registry, descriptor: &Value, name: Option<&str>) {
-        let client = quorate_http::client().no_proxy().tls_certs_only([]).build().unwrap();
+        let client = quorate_base::http::client().no_proxy().tls_certs_only([]).build().unwrap();
         let repository = format!("http://{}/v2/app", registry.host);
         let request = if let Some(name) = name {
             let media_type = descriptor["mediaType"].as_str().unwrap();

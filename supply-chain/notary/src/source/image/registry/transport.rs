@@ -10,7 +10,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_http::is_loopback;
+use quorate_base::http::is_loopback;
 use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, LOCATION, RETRY_AFTER};
 use reqwest::{Certificate, Client, Identity, Method, Response, StatusCode, Url, redirect};
 use tokio::sync::OwnedSemaphorePermit;
@@ -83,7 +83,7 @@ impl Reply {
     /// The whole body, if it has at most `limit` bytes.
     pub(super) async fn body(self, limit: usize) -> Result<Vec<u8>, String> {
         let Self { origin, response, permit: _permit, .. } = self;
-        let body = tokio::time::timeout(TIMEOUT, quorate_http::read_body(response, limit)).await;
+        let body = tokio::time::timeout(TIMEOUT, quorate_base::http::read_body(response, limit)).await;
         let body = body.map_err(|_| format!("{origin}: a response timed out"))?;
         let body = body.map_err(|error| format!("{origin}: {}", root_cause(error)))?;
         let limit = if limit.is_multiple_of(1 << 20) {
@@ -185,7 +185,7 @@ impl Transport {
             Entry::Occupied(known) => return Ok(known.get().clone()),
             Entry::Vacant(vacant) => vacant,
         };
-        let mut builder = quorate_http::client()
+        let mut builder = quorate_base::http::client()
             .redirect(redirect::Policy::none())
             .connect_timeout(CONNECT_TIMEOUT)
             .pool_idle_timeout(IDLE_TIMEOUT)
@@ -201,7 +201,7 @@ impl Transport {
 }
 
 fn root_cause(error: reqwest::Error) -> String {
-    quorate_http::root_cause(&error.without_url())
+    quorate_base::http::root_cause(&error.without_url())
 }
 
 #[cfg(test)]

@@ -81,7 +81,7 @@ pub fn roots(pem: &[u8]) -> Result<RootCertStore, CertificateError> {
 }
 
 /// The CAs that the operating system trusts.
-#[cfg(feature = "client")]
+#[cfg(feature = "http-client")]
 pub fn system_roots() -> Result<RootCertStore, CertificateError> {
     store(rustls_native_certs::load_native_certs().certs)
 }

@@ -8,8 +8,8 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_service::{Backoff, Reloading};
-use quorate_time::clock::Deadline;
+use quorate_base::service::{Backoff, Reloading};
+use quorate_base::time::clock::Deadline;
 
 /// Follows a file that holds a number. The value is 0 until the file is usable.
 fn number_in(path: &Path) -> Reloading<u32> {

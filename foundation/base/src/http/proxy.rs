@@ -64,7 +64,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_proxy_is_used_except_for_this_machine_and_the_listed_hosts() {
-        crate::tls::install_provider();
+        crate::http::tls::install_provider();
         let server = serve();
         let with_port = format!("other.example, corp.example:{}", server.port());
         for (host, exceptions, is_proxied) in [

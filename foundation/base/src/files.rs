@@ -3,7 +3,6 @@
 //! Everything outside a node's data directory is created here, which `tests/tests/house.rs` enforces. Each caller states who may
 //! read the result, and the mode applies from the moment of creation. Unless a function says otherwise, the contents and the name
 //! are on disk when it returns, and a crash leaves either the old file or the new one.
-#![deny(missing_docs)]
 
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, ErrorKind, Write as _};

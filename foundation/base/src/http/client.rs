@@ -6,7 +6,7 @@ use std::iter::successors;
 use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder, Response};
 
-use crate::{proxy, tls};
+use crate::http::{proxy, tls};
 
 const MAX_REDIRECTS: usize = 3;
 

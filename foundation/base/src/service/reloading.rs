@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
+use crate::time::clock::Stopwatch;
 use quorate_core::hash::{Hash, sha256};
-use quorate_time::clock::Stopwatch;
 use zeroize::Zeroizing;
 
 /// The shortest time between two checks of the files.

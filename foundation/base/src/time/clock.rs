@@ -8,7 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use quorate_core::position::Micros;
 
-use crate::convert::to_micros;
+use crate::time::convert::to_micros;
 
 /// The wall-clock time. A time before the Unix epoch is reported as the epoch.
 pub fn now() -> Micros {
