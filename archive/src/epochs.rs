@@ -5,10 +5,10 @@
 
 use quorate_core::{
     answer::Bundle,
-    epochs::{EpochChain, EpochLink},
     name::ClusterOrigin,
     note::SignedNote,
     policy::Policy,
+    system::epochs::{EpochChain, EpochLink},
 };
 use quorate_proto::{
     convert::{CheckpointParts, ItemParts},

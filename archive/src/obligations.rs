@@ -6,11 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message as _;
 use quorate_core::{
-    dropped::{DROPPED_PREFIX, DropRecord, DroppedLedger, EXPIRED_PREFIX, ExpiryRecord},
-    frozen::{FROZEN_PREFIX, FreezeRecord},
-    hardening::{HARDENING_KEY, HardeningRecord},
     name::LedgerName,
     position::TreeSize,
+    system::{
+        dropped::{DROPPED_PREFIX, DropRecord, DroppedLedger, EXPIRED_PREFIX, ExpiryRecord},
+        frozen::{FROZEN_PREFIX, FreezeRecord},
+        hardening::{HARDENING_KEY, HardeningRecord},
+    },
     trail::StandIn,
 };
 

@@ -11,13 +11,13 @@
 use std::{collections::BTreeSet, io, path::Path, sync::Arc};
 
 use quorate_core::{
-    dropped::DROPPED_PREFIX,
     entry::{OpKind, Operation},
     hash::Hash,
     name::{ClusterOrigin, LedgerName, NameError},
     policy::{CertifiedCheckpoint, Policy},
     position::{Epoch, LogIndex, Micros, Revision, TreeSize},
     state_tree::leaf_hash,
+    system::dropped::DROPPED_PREFIX,
     trail::{self, StandIn},
     tree::Frontier,
 };

@@ -7,9 +7,9 @@
 use std::fmt;
 use std::str::FromStr;
 
-use quorate_core::access::{credential_id, validate_principal};
 use quorate_core::authorship::AuthorKey;
 use quorate_core::hash::{Hash, sha256};
+use quorate_core::system::access::{credential_id, validate_principal};
 use rcgen::{CertificateParams, DnType, KeyPair, PKCS_ED25519, PublicKeyData as _};
 use rustls_pki_types::PrivatePkcs8KeyDer;
 use zeroize::Zeroizing;

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use quorate_base::service::Reloading;
-use quorate_core::dropped::DroppedLedger;
 use quorate_core::note::SignedNote;
 use quorate_core::policy::Policy;
+use quorate_core::system::dropped::DroppedLedger;
 use quorate_verifier::{ClusterPolicyError, cluster_of, one_policy};
 use rustls::RootCertStore;
 use tokio::io::{AsyncRead, AsyncWrite};

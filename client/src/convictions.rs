@@ -11,12 +11,12 @@ use std::time::Duration;
 use futures::future::join_all;
 use quorate_base::time::clock::Stopwatch;
 use quorate_core::block::BlockPublicKey;
-use quorate_core::epochs::Member;
 use quorate_core::evidence::{Evidence, NodeKeys};
 use quorate_core::name::ClusterOrigin;
 use quorate_core::note::NoteSignature;
 use quorate_core::policy::{Policy, PolicyError};
 use quorate_core::position::NodeId;
+use quorate_core::system::epochs::Member;
 use quorate_proto::v1;
 use tokio::task::JoinHandle;
 

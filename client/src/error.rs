@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use quorate_core::agreement::AgreementError;
-use quorate_core::dropped::DroppedLedger;
 use quorate_core::evidence::Evidence;
 use quorate_core::note::NoteError;
 use quorate_core::policy::{PolicyError, PolicyFileError};
 use quorate_core::position::{LogIndex, Revision, TreeSize};
+use quorate_core::system::dropped::DroppedLedger;
 pub use quorate_verifier::Distrust;
 
 /// Why a call failed.

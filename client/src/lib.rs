@@ -171,7 +171,6 @@ pub use quorate_core::{
     answer::Meta,
     authorship::Signer,
     checkpoint::Checkpoint,
-    dropped::DroppedLedger,
     entry::{CommitLeaf, OpKind},
     evidence::Evidence,
     hash::Hash,
@@ -181,19 +180,19 @@ pub use quorate_core::{
     policy::{CertifiedCheckpoint, Policy},
     position::{LogIndex, Micros, NodeId, Revision, TreeSize},
     receipt::{Receipt, VerifiedReceipt},
-    restore::RestoreRecord,
     state_tree::Query,
+    system::{dropped::DroppedLedger, restore::RestoreRecord},
 };
 
 /// Why an answer, a policy or a file is refused: the causes that [`Distrust`], [`TrustError`] and [`ConfigError`] name.
 pub use quorate_core::{
     agreement::AgreementError,
     answer::AnswerError,
-    epochs::EpochError,
     note::NoteError,
     policy::{PolicyError, PolicyFileError},
     proof::ProofError,
     receipt::ReceiptError,
+    system::epochs::EpochError,
 };
 pub use quorate_proto::convert::WireError;
 

@@ -21,12 +21,12 @@ use std::time::Duration;
 
 use prost::Message as _;
 use quorate_base::time::clock::{Deadline, Stopwatch};
-use quorate_core::epochs::EpochChain;
 use quorate_core::hash::Hash;
 use quorate_core::key::VerifierKey;
 use quorate_core::name::{ClusterOrigin, LedgerName};
 use quorate_core::policy::Policy;
 use quorate_core::position::{Epoch, NodeId};
+use quorate_core::system::epochs::EpochChain;
 use quorate_proto::v1;
 use quorate_verifier as verify;
 

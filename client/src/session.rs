@@ -14,7 +14,7 @@ use quorate_core::note::{OpenedNote, SignedNote};
 use quorate_core::policy::{CertifiedCheckpoint, Policy, PolicyError};
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_core::proof::consistency;
-use quorate_core::restore::RestoreRecord;
+use quorate_core::system::restore::RestoreRecord;
 use quorate_proto::convert::{CheckpointParts, LeafAt, path_from_wire};
 use quorate_proto::v1;
 use quorate_verifier::{AnswerCheckpoint, AsOfIndex, NoteCache};

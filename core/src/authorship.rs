@@ -5,12 +5,11 @@
 //! signature is kept in the transaction's meta, with one digest per write. So it can be verified without the values, after they
 //! were erased, and in a receipt that shows only some of the writes.
 //!
-//! Whose key it is, `_system` says ([`crate::access`]). Revisions and times are the cluster's, and not signed.
+//! Whose key it is, `_system` says ([`crate::system::access`]). Revisions and times are the cluster's, and not signed.
 
 use ed25519_dalek::{Signer as _, SigningKey};
 use prost::{Message, bytes::Bytes};
 
-use crate::access::{ED25519_HEAD, credential_id};
 use crate::answer::IncludedTransaction;
 use crate::batch::{self, RootVerifier};
 use crate::entry::{OpKind, Operation, Salt, TransactionLeaf, value_digest};
@@ -19,6 +18,7 @@ use crate::key::ed25519;
 use crate::name::{LedgerName, Origin};
 use crate::position::{LogIndex, Micros, Revision};
 use crate::precondition::Precondition;
+use crate::system::access::{ED25519_HEAD, credential_id};
 
 const CONTEXT: &[u8] = b"quorate-request/v1\n";
 
@@ -451,8 +451,8 @@ impl Signer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::access::ed25519_key;
     use crate::entry::request_id;
+    use crate::system::access::ed25519_key;
 
     /// The example of `docs/formats.md`, and what the log holds of it.
     fn example() -> (SignedMeta, TransactionLeaf, [Operation; 3]) {

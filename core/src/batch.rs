@@ -134,7 +134,7 @@ mod tests {
     fn a_remembered_signature_holds_for_no_other_root_or_key() {
         use ed25519_dalek::{Signer as _, SigningKey};
         let public_key = |key: &SigningKey| {
-            [&crate::access::ED25519_HEAD, key.verifying_key().as_bytes().as_slice()].concat()
+            [&crate::system::access::ED25519_HEAD, key.verifying_key().as_bytes().as_slice()].concat()
         };
         let [key, other] = [1, 2].map(|seed| SigningKey::from_bytes(&[seed; 32]));
         let tree = BatchTree::new(leaves(3));

@@ -22,7 +22,7 @@ use crate::hash::{Hash, sha256};
 use crate::key::{KeyError, ed25519, read_public_key};
 use crate::name::ClusterId;
 use crate::position::{BlockHeight, Term};
-use crate::possession::NodeStatement;
+use crate::system::possession::NodeStatement;
 
 /// Hashed first, to keep blocks apart from everything else that is signed.
 const DOMAIN: &[u8] = b"quorate-block/v1\n";

@@ -12,12 +12,12 @@
 //!
 //! | to | look at |
 //! |---|---|
-//! | decide whether to trust a checkpoint | [`checkpoint`], [`note`], [`key`], [`policy`], [`agreement`], [`epochs`] |
+//! | decide whether to trust a checkpoint | [`checkpoint`], [`note`], [`key`], [`policy`], [`agreement`] |
 //! | verify an answer, a receipt, evidence | [`answer`], [`receipt`], [`authorship`], [`batch`], [`evidence`] |
 //! | hash, build and verify the log's tree | [`hash`], [`tree`], [`proof`] |
 //! | hash, build and verify the state's tree | [`state_tree`] |
-//! | read what a ledger stores | [`entry`], [`block`], [`access`], [`login`], [`features`], [`frozen`], [`dropped`], [`lineage`], [`restore`], [`nodes`], [`possession`] |
-//! | sign and verify administrative changes | [`hardening`] |
+//! | read what a ledger stores | [`entry`], [`block`] |
+//! | read, sign and verify the records of `_system` | [`system`] |
 //! | decide which writes need the right to replace, or a signature | [`seal`] |
 //! | make a transaction conditional | [`precondition`] |
 //! | name and number things | [`name`], [`position`] |
@@ -30,7 +30,6 @@
     deny(clippy::indexing_slicing, clippy::arithmetic_side_effects, clippy::panic, clippy::expect_used)
 )]
 
-pub mod access;
 pub mod agreement;
 pub mod answer;
 pub mod authorship;
@@ -38,30 +37,21 @@ pub mod batch;
 pub mod block;
 pub mod checkpoint;
 pub mod display;
-pub mod dropped;
 pub mod entry;
-pub mod epochs;
 pub mod evidence;
-pub mod features;
-pub mod frozen;
-pub mod hardening;
 pub mod hash;
 pub mod key;
-pub mod lineage;
-pub mod login;
 pub mod mark;
 pub mod name;
-pub mod nodes;
 pub mod note;
 pub mod policy;
 pub mod position;
-pub mod possession;
 pub mod precondition;
 pub mod proof;
 pub mod receipt;
-pub mod restore;
 pub mod seal;
 pub mod state_tree;
+pub mod system;
 pub mod text;
 pub mod trail;
 pub mod tree;

@@ -7,8 +7,8 @@
 //! The rules never read a stored value, so they hold for any application.
 
 use crate::{
-    access::{Grant, Right},
     name::LedgerName,
+    system::access::{Grant, Right},
 };
 
 /// The prefix of a seal's key. The key that it seals follows.

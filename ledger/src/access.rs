@@ -11,21 +11,23 @@ use std::{
 
 use prost::Message;
 use quorate_core::{
-    access::{
-        ACCESS_KEY, AccessRecord, CLUSTER, CREDENTIAL_PREFIX, CredentialRecord, Grant, LEDGER_PREFIX,
-        OPERATOR, PRINCIPAL_PREFIX, PrincipalRecord, REVOCATION_PREFIX, RevocationRecord, Right, Role,
-    },
     authorship::SignatureError,
     entry::MAX_NOT_AFTER,
-    hardening::{HardeningError, HardeningRecord},
     hash::Hash,
-    login::{
-        ISSUER_PREFIX, IssuerRecord, LOGIN_PREFIX, LoginRecord, MAX_TOKEN_LIFE, PROVIDERS_KEY,
-        ProvidersRecord, TokenId,
-    },
     name::{ClusterId, ClusterOrigin, LedgerName},
     position::Micros,
     seal::{self, SealError},
+    system::{
+        access::{
+            ACCESS_KEY, AccessRecord, CLUSTER, CREDENTIAL_PREFIX, CredentialRecord, Grant, LEDGER_PREFIX,
+            OPERATOR, PRINCIPAL_PREFIX, PrincipalRecord, REVOCATION_PREFIX, RevocationRecord, Right, Role,
+        },
+        hardening::{HardeningError, HardeningRecord},
+        login::{
+            ISSUER_PREFIX, IssuerRecord, LOGIN_PREFIX, LoginRecord, MAX_TOKEN_LIFE, PROVIDERS_KEY,
+            ProvidersRecord, TokenId,
+        },
+    },
 };
 
 use crate::{

@@ -13,13 +13,15 @@
 use std::{cell::RefCell, collections::BTreeMap, sync::Arc};
 
 use quorate_core::{
-    access::{ANONYMOUS, CLUSTER},
     batch::RootVerifier,
     entry::{EntryError, MAX_LEDGERS_PER_BLOCK, MAX_NOT_AFTER, request_id},
-    hardening::HardeningError,
     hash::Hash,
     name::{ClusterId, ClusterOrigin, LedgerName},
     position::{BlockHeight, Epoch, LogIndex, Micros},
+    system::{
+        access::{ANONYMOUS, CLUSTER},
+        hardening::HardeningError,
+    },
     tree::Frontier,
 };
 

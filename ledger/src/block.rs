@@ -64,7 +64,7 @@ pub struct Request {
     /// In the client's order.
     #[prost(message, repeated, tag = "8")]
     pub writes: Vec<Write>,
-    /// The [id](quorate_core::access::credential_id) of the key by which the author is known, 32 bytes; empty without one.
+    /// The [id](quorate_core::system::access::credential_id) of the key by which the author is known, 32 bytes; empty without one.
     #[prost(bytes = "bytes", tag = "9")]
     pub credential: Bytes,
 }

@@ -3,11 +3,13 @@
 //! The leader and the replicas use the same rules, so that the leader can refuse a request before it enters a block.
 
 use quorate_core::{
-    access::ANONYMOUS,
-    hardening::HardeningError,
     hash::Hash,
-    login::{IssuerRecord, LoginRecord},
     name::LedgerName,
+    system::{
+        access::ANONYMOUS,
+        hardening::HardeningError,
+        login::{IssuerRecord, LoginRecord},
+    },
 };
 
 use crate::{access::Access, block::Request};

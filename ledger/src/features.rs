@@ -11,12 +11,14 @@
 //! **A new feature** is a new last entry of [`Features::KNOWN`].
 
 use prost::Message as _;
-pub use quorate_core::features::{FEATURES_KEY, FeaturesRecord, SIGNED_WRITES};
+pub use quorate_core::system::features::{FEATURES_KEY, FeaturesRecord, SIGNED_WRITES};
 use quorate_core::{
-    dropped::DROPPED_PREFIX,
-    hardening::{ADMIN_SIGNATURE_KEY, HARDENING_KEY, HardeningRecord},
     name::LedgerName,
-    restore::RESTORE_KEY,
+    system::{
+        dropped::DROPPED_PREFIX,
+        hardening::{ADMIN_SIGNATURE_KEY, HARDENING_KEY, HardeningRecord},
+        restore::RESTORE_KEY,
+    },
 };
 
 use crate::{
@@ -47,7 +49,7 @@ pub const SIGNED_REMOVAL: u32 = 4;
 pub const SINGLE_SIGN_ON: u32 = 5;
 
 /// Number of the feature that brings hardening, the role `builder`, [seals](quorate_core::seal), the
-/// [acceptance of restores](quorate_core::restore), and an issuer's client secret and choice of principal. In a hardened cluster,
+/// [acceptance of restores](quorate_core::system::restore), and an issuer's client secret and choice of principal. In a hardened cluster,
 /// recording a later feature requires an administrator's signature, because the record stops every node that does not know the feature.
 pub const HARDENING: u32 = 7;
 

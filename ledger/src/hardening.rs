@@ -1,19 +1,21 @@
-//! Applies the rules of a [hardened cluster](quorate_core::hardening) to the requests of a block.
+//! Applies the rules of a [hardened cluster](quorate_core::system::hardening) to the requests of a block.
 //!
 //! Authority is checked against the state after the block's earlier requests. A leader therefore gains nothing by putting a request
 //! into the same block as the hardening or the revocation that forbids it.
 
 use prost::{Message as _, bytes::Bytes};
 use quorate_core::{
-    access::{ANONYMOUS, CLUSTER, OPERATOR, Right},
     authorship::SignatureError,
-    hardening::{
-        AdminMeta, AdminSignature, HardeningError, RecordWrite, SystemTransaction, SystemView,
-        request_digest, writes_subject,
-    },
     hash::Hash,
     name::{LedgerName, Origin},
     position::{LogIndex, Micros},
+    system::{
+        access::{ANONYMOUS, CLUSTER, OPERATOR, Right},
+        hardening::{
+            AdminMeta, AdminSignature, HardeningError, RecordWrite, SystemTransaction, SystemView,
+            request_digest, writes_subject,
+        },
+    },
 };
 
 use crate::{access::Denial, block::Request, judge::Facts, removal, signatures};

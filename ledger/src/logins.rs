@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use quorate_core::{
     hash::Hash,
-    login::{LoginRecord, TokenId},
+    system::login::{LoginRecord, TokenId},
 };
 
 /// Logins by the ID of the key, then by token. Cheap to clone.

@@ -5,12 +5,11 @@
 //! earlier releases must agree with this one.
 
 use quorate_core::{
-    access::Right,
     entry::Salt,
-    hardening::HardeningError,
     mark::{Authority, Mark, Stamp},
     name::LedgerName,
     seal::{PRIVILEGED_PREFIX, SEAL_PREFIX, SealError},
+    system::{access::Right, hardening::HardeningError},
 };
 
 use crate::{

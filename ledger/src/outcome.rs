@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use prost::bytes::Bytes;
 use quorate_core::{
-    dropped::DroppedLedger,
     hash::Hash,
     name::LedgerName,
     position::{BlockHeight, LogIndex, Micros, Revision, TreeSize},
+    system::dropped::DroppedLedger,
     trail,
 };
 

@@ -20,15 +20,15 @@ use std::{collections::BTreeMap, sync::Arc};
 use prost::Message as _;
 use quorate_core::{
     name::{ClusterOrigin, LedgerName},
-    nodes::{check_addresses, check_cosigner},
     position::{Epoch, NodeId},
+    system::nodes::{check_addresses, check_cosigner},
 };
 
 use crate::block::{Put, Request};
 
 pub(crate) mod draft;
 
-pub use quorate_core::{
+pub use quorate_core::system::{
     epochs::{COSIGNERS_KEY, Cosigner, CosignerSet},
     nodes::{
         INVITATION_PREFIX, InvitationRecord, NODE_PREFIX, NodeError, NodeRecord, NodeState, SECRET_LEN,

@@ -4,7 +4,7 @@
 //! it could make every client refuse the new set.
 
 use prost::Message as _;
-use quorate_core::{
+use quorate_core::system::{
     epochs::COSIGNERS_KEY,
     hardening::{HardeningError, SystemView},
     nodes::{NODE_PREFIX, NodeRecord, NodeState},

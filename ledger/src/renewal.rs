@@ -10,10 +10,12 @@ use std::collections::BTreeSet;
 
 use prost::Message as _;
 use quorate_core::{
-    access::{CLUSTER, LEDGER_PREFIX},
-    lineage::Lineage,
     name::LedgerName,
     position::TreeSize,
+    system::{
+        access::{CLUSTER, LEDGER_PREFIX},
+        lineage::Lineage,
+    },
 };
 
 use crate::{block::Request, view::ClusterState};

@@ -7,9 +7,9 @@
 use std::collections::BTreeSet;
 
 use quorate_core::{
-    hardening::HardeningError,
     name::LedgerName,
     seal::{self, Change, SealError},
+    system::hardening::HardeningError,
 };
 
 use crate::{

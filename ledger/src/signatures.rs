@@ -5,12 +5,12 @@
 
 use prost::Message;
 use quorate_core::{
-    access::{CREDENTIAL_PREFIX, CredentialRecord},
     authorship::{RequestSignature, SignatureError, Signer, Statement, WriteDigest, hash_preconditions},
     entry::request_id,
     hash::Hash,
     name::{LedgerName, Origin},
     position::Micros,
+    system::access::{CREDENTIAL_PREFIX, CredentialRecord},
 };
 
 use crate::block::{Precondition, Request, Write};

@@ -1,4 +1,4 @@
-//! Applies the rules of a cluster with [signed writes](quorate_core::hardening::HardeningRecord::signed_writes). Pure.
+//! Applies the rules of a cluster with [signed writes](quorate_core::system::hardening::HardeningRecord::signed_writes). Pure.
 //!
 //! Nothing about the author of a request rests on the leader's word. Each replica verifies the signature, checks that the key is
 //! the author's, and builds the rest of the metadata itself. Only [declared credentials](crate::credentials) write without a
@@ -8,14 +8,16 @@ use std::cmp::Reverse;
 
 use prost::{Message, bytes::Bytes};
 use quorate_core::{
-    access::{OPERATOR, Right},
     authorship::{BatchSignature, RequestSignature, SignatureError, SignedMeta, WriteDigest, request_digest},
     batch::RootVerifier,
-    hardening::{AdminSignature, HardeningError, SystemView},
     hash::Hash,
-    login::LoginMeta,
     name::{LedgerName, Origin},
     position::Micros,
+    system::{
+        access::{OPERATOR, Right},
+        hardening::{AdminSignature, HardeningError, SystemView},
+        login::LoginMeta,
+    },
     trail::{self, StandIn},
 };
 

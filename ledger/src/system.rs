@@ -46,13 +46,15 @@ use std::{collections::BTreeMap, fmt::Display, sync::Arc};
 
 use prost::{Message, bytes::Bytes};
 use quorate_core::{
-    dropped::{DROPPED_PREFIX, DropRecord, DroppedLedger, EXPIRED_PREFIX, ExpiryRecord},
-    hardening::{ADMIN_SIGNATURE_KEY, AdminSignature, HARDENING_KEY, HardeningRecord},
     hash::Hash,
-    login::LoginError,
     name::{ClusterId, LedgerName},
     position::{Epoch, LogIndex, Micros},
-    restore::{RESTORE_KEY, RestoreRecord},
+    system::{
+        dropped::{DROPPED_PREFIX, DropRecord, DroppedLedger, EXPIRED_PREFIX, ExpiryRecord},
+        hardening::{ADMIN_SIGNATURE_KEY, AdminSignature, HARDENING_KEY, HardeningRecord},
+        login::LoginError,
+        restore::{RESTORE_KEY, RestoreRecord},
+    },
     trail,
 };
 
@@ -81,7 +83,7 @@ pub use crate::{
     features::{FEATURES_KEY, FeaturesRecord},
     registry::{COSIGNERS_KEY, Cosigner, CosignerSet},
 };
-pub use quorate_core::{
+pub use quorate_core::system::{
     access::{
         ACCESS_KEY, AccessRecord, CREDENTIAL_PREFIX, CredentialRecord, LEDGER_PREFIX, PRINCIPAL_PREFIX,
         PrincipalRecord, REVOCATION_PREFIX, RevocationRecord, credential_key, principal_key, revocation_key,

@@ -4,12 +4,10 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use prost::bytes::Bytes;
 use quorate_core::{
-    dropped::DroppedLedger,
-    hardening::SystemView,
     hash::Hash,
     name::{ClusterId, ClusterOrigin, LedgerName},
     position::{BlockHeight, Epoch, LogIndex, Micros, Revision},
-    restore::RestoreRecord,
+    system::{dropped::DroppedLedger, hardening::SystemView, restore::RestoreRecord},
     tree::Frontier,
 };
 

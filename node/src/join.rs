@@ -17,11 +17,10 @@ use prost::Message;
 use quorate_base::files::{Draft, Readers};
 use quorate_core::{
     block::BlockKey,
-    hardening::InvitationKey,
     key::{CosignerKey, KeyError, SignatureType, VerifierKey},
     name::ClusterId,
     position::{Micros, NodeId},
-    possession::NodeStatement,
+    system::{hardening::InvitationKey, possession::NodeStatement},
 };
 use quorate_ledger::registry::{NodeRecord, NodeState};
 use zeroize::Zeroizing;

@@ -42,7 +42,7 @@ pub mod peer {
     }
 }
 
-/// The gRPC metadata that carries an encoded [`AdminSignature`](quorate_core::hardening::AdminSignature).
+/// The gRPC metadata that carries an encoded [`AdminSignature`](quorate_core::system::hardening::AdminSignature).
 pub const ADMIN_SIGNATURE_METADATA: &str = "quorate-admin-signature-bin";
 
 /// The compiled descriptors of both packages (a serialized `FileDescriptorSet`), for gRPC reflection.

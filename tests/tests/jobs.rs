@@ -3,7 +3,7 @@
 use std::{fs, process::Command};
 
 use quorate_client::{ApiKey, Client, Error, Transaction};
-use quorate_core::login::audience_for;
+use quorate_core::system::login::audience_for;
 use quorate_tests::{
     cluster::{Cluster, binary},
     provider::Provider,

@@ -9,11 +9,13 @@ use std::{
 
 use prost::Message as _;
 use quorate_core::{
-    dropped::{DROPPED_PREFIX, dropped_key},
     entry::Operation,
-    epochs::membership_file_name,
     name::{ClusterOrigin, LedgerName},
     note::SignedNote,
+    system::{
+        dropped::{DROPPED_PREFIX, dropped_key},
+        epochs::membership_file_name,
+    },
     text,
 };
 use quorate_proto::v1::ListEpochsResponse;

@@ -10,10 +10,10 @@ use bytes::Bytes;
 use prost::Message as _;
 use quorate_core::{
     entry::OpKind,
-    frozen::{FreezeRecord, frozen_key},
     name::{ClusterOrigin, LedgerName},
     policy::Policy,
     position::{LogIndex, Revision},
+    system::frozen::{FreezeRecord, frozen_key},
 };
 use serde::Serialize;
 

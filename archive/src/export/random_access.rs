@@ -9,10 +9,10 @@ use std::{
 
 use quorate_core::{
     answer::LeafProof,
-    dropped::{DropRecord, DroppedLedger},
     hash::{Hash, leaf_hash},
     name::LedgerName,
     position::TreeSize,
+    system::dropped::{DropRecord, DroppedLedger},
     tree::{
         Frontier,
         tile::{Tile, TileKind, TilePath, TileReader, TileSource},

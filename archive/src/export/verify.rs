@@ -12,10 +12,10 @@ use std::{
 };
 
 use quorate_core::{
-    epochs::membership_file_name,
     name::{ClusterOrigin, LedgerName},
     note::SignedNote,
     policy::{Policy, PolicyFileError},
+    system::epochs::membership_file_name,
 };
 
 use super::{

@@ -7,7 +7,7 @@ use std::{
 };
 
 use quorate_archive::{Archive, ArchiveError, Export, Folder, STATEMENT, import};
-use quorate_core::frozen::FreezeState;
+use quorate_core::system::frozen::FreezeState;
 use quorate_fixtures::archive::Cluster;
 use quorate_model::{Op, put};
 use quorate_verify_export::verify_export;

@@ -21,13 +21,13 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use prost::Message as _;
 use quorate_core::{
     entry::{Leaf, OpKind, Operation, TransactionLeaf, meta_digest, ops_root},
-    frozen::{FROZEN_PREFIX, FreezeRecord},
     hash::{Hash, leaf_hash},
     name::{LedgerName, Origin},
     note::SignedNote,
     policy::{CertifiedCheckpoint, Policy, PolicyError},
     position::LogIndex,
     state_tree::MemoryStateTree,
+    system::frozen::{FROZEN_PREFIX, FreezeRecord},
     trail::StandIn,
     tree::Frontier,
 };

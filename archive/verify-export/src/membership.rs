@@ -5,11 +5,11 @@ use std::{error::Error, fs::File, io::Read as _, path::Path};
 use prost::Message;
 use quorate_core::{
     answer::{Bundle, Contents, LeafProof},
-    epochs::{EpochChain, EpochLink, membership_file_name},
     hash::Hash,
     name::ClusterOrigin,
     note::SignedNote,
     policy::Policy,
+    system::epochs::{EpochChain, EpochLink, membership_file_name},
 };
 
 const MAX_BYTES: u64 = 16 << 20;

@@ -11,9 +11,9 @@ use std::time::Duration;
 use clap::builder::{OsStringValueParser, TypedValueParser as _};
 use quorate_context::variables::{self, DEFAULT_LEDGER};
 use quorate_context::{Context, Overrides, parse_nonzero_duration, path_in_list, policy_files};
-use quorate_core::access::{AccessError, validate_principal};
 use quorate_core::name::{LedgerName, NameError};
 use quorate_core::policy::{Policy, PolicyFileError};
+use quorate_core::system::access::{AccessError, validate_principal};
 
 use super::format::OutputFormat;
 use crate::error::CliError;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use quorate_admin::access::grants_of;
 use quorate_client::Access;
-use quorate_core::access::ANONYMOUS;
+use quorate_core::system::access::ANONYMOUS;
 
 use crate::args::{Global, IfNotExists};
 use crate::error::{CliError, Exit};

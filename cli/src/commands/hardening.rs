@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use quorate_admin::hardening::{self as admin, Credentials, Decisions, KeyReference, Plan, RecoveryFiles};
-use quorate_core::hardening::SystemRecords;
+use quorate_core::system::hardening::SystemRecords;
 
 use super::access::client_key_in;
 use crate::args::Global;

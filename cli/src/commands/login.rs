@@ -279,7 +279,10 @@ mod tests {
 
     #[test]
     fn the_documents_keep_their_form() {
-        let grants = vec![quorate_core::access::Grant::new(quorate_core::access::Role::Writer, "builds")];
+        let grants = vec![quorate_core::system::access::Grant::new(
+            quorate_core::system::access::Role::Writer,
+            "builds",
+        )];
         let owner = Account { principal: "ci".into(), expires_at: None, grants };
         let id = Hash::from([0xab; 32]);
         let document = document(&owner, (id, "a/0a1b2c3d".into()), "prod".into(), Path::new("f"));

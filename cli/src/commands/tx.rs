@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use quorate_client::files::write_atomically;
 use quorate_client::{Receipt, TransactionId, TransactionRecord, VerifiedReceipt};
-use quorate_core::login::LoginMeta;
+use quorate_core::system::login::LoginMeta;
 use quorate_notary::authorship::{is_declared_unsigned, signer_of};
 use serde::Serialize;
 

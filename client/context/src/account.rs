@@ -1,8 +1,8 @@
 //! Looks up the owner of a key in `_system`, with verified reads.
 
 use quorate_client::{Client, Hash, Login, Micros, ReadOptions};
-use quorate_core::access::{CredentialRecord, Grant, PrincipalRecord, credential_key, principal_key};
 use quorate_core::name::LedgerName;
+use quorate_core::system::access::{CredentialRecord, Grant, PrincipalRecord, credential_key, principal_key};
 
 /// The principal that a key authenticates, and its permissions.
 #[derive(Debug, Clone)]

@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 
 use quorate_client::files::{FileError, publish};
 use quorate_client::{ClusterOrigin, MembershipFile, MembershipFileError, Policy, Signers, UnknownSigners};
-use quorate_core::epochs::membership_file_name;
 use quorate_core::name::Origin;
+use quorate_core::system::epochs::membership_file_name;
 
 /// The signers that a policy accepts with the membership files that were found.
 #[derive(Debug)]

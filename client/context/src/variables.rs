@@ -9,8 +9,8 @@ use std::env;
 use std::ffi::OsString;
 use std::time::Duration;
 
-use quorate_core::access::validate_principal;
 use quorate_core::name::LedgerName;
+use quorate_core::system::access::validate_principal;
 
 use crate::duration::parse_nonzero_duration;
 use crate::error::ContextError;

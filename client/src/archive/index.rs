@@ -7,12 +7,12 @@ use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use quorate_core::answer::{AnswerError, LeafProof};
-use quorate_core::dropped::DroppedLedger;
 use quorate_core::entry::{Leaf, OpKind, Operation, ops_root};
 use quorate_core::hash::{Hash, leaf_hash};
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_core::proof::inclusion;
 use quorate_core::state_tree::{self, Query};
+use quorate_core::system::dropped::DroppedLedger;
 use quorate_core::tree::{Frontier, TreeError, consistency_path, inclusion_path};
 use quorate_proto::convert::EntryParts;
 

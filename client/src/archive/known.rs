@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-use quorate_core::dropped::DroppedLedger;
 use quorate_core::name::LedgerName;
 use quorate_core::note::SignedNote;
+use quorate_core::system::dropped::DroppedLedger;
 
 use super::index::Index;
 use super::source::ArchiveSource;

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use futures::stream::{self, BoxStream, StreamExt as _};
 use prost::Message as _;
-use quorate_core::access::ANONYMOUS;
 use quorate_core::answer::{RevealedOperation, TransactionProof};
 use quorate_core::entry::request_id;
 use quorate_core::position::{LogIndex, TreeSize};
+use quorate_core::system::access::ANONYMOUS;
 use quorate_proto::convert::{LeafAt, path_to_wire};
 use quorate_proto::v1::{self, get_transaction_request::Which};
 

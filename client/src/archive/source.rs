@@ -2,8 +2,8 @@
 
 use std::{error::Error, fmt, io};
 
-use quorate_core::dropped::DroppedLedger;
 use quorate_core::position::LogIndex;
+use quorate_core::system::dropped::DroppedLedger;
 use quorate_proto::v1::LogEntry;
 
 /// Opens the archives of dropped ledgers; see [`ClientBuilder::archives`](crate::ClientBuilder::archives).

@@ -3,8 +3,8 @@
 use std::sync::atomic::Ordering;
 
 use futures::future::join_all;
-use quorate_core::access::{ACCESS_KEY, AccessRecord, credential_id};
-use quorate_core::hardening::SystemRecords;
+use quorate_core::system::access::{ACCESS_KEY, AccessRecord, credential_id};
+use quorate_core::system::hardening::SystemRecords;
 use quorate_proto::{convert, v1};
 
 use super::admin_records;

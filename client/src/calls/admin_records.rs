@@ -4,12 +4,12 @@
 //! fails here, because without records there would be nothing to disprove a leader that acknowledges it.
 
 use prost::Message as _;
-use quorate_core::epochs::COSIGNERS_KEY;
-use quorate_core::frozen::{FreezeRecord, FreezeState, frozen_key};
-use quorate_core::hardening::{RecordWrite, SystemRecords};
 use quorate_core::name::{ClusterId, LedgerName};
-use quorate_core::nodes::{NodeRecord, NodeState, node_key};
 use quorate_core::position::{Micros, NodeId};
+use quorate_core::system::epochs::COSIGNERS_KEY;
+use quorate_core::system::frozen::{FreezeRecord, FreezeState, frozen_key};
+use quorate_core::system::hardening::{RecordWrite, SystemRecords};
+use quorate_core::system::nodes::{NodeRecord, NodeState, node_key};
 use quorate_proto::convert::{ExpectedRevision, InvalidChange, PlannedRecord};
 use quorate_proto::v1;
 

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quorate_base::time::clock::{self, Deadline};
-use quorate_core::dropped::{DROPPED_PREFIX, EXPIRED_PREFIX};
-use quorate_core::frozen::{FROZEN_PREFIX, FreezeRecord};
 use quorate_core::name::LedgerName;
 use quorate_core::position::{NodeId, Revision, TreeSize};
 use quorate_core::state_tree::Query;
+use quorate_core::system::dropped::{DROPPED_PREFIX, EXPIRED_PREFIX};
+use quorate_core::system::frozen::{FROZEN_PREFIX, FreezeRecord};
 use quorate_proto::v1;
 use quorate_verifier::registry::{self, LedgerRecord};
 

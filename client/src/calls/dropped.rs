@@ -9,10 +9,10 @@ use std::sync::atomic::Ordering;
 use futures::future::BoxFuture;
 use prost::Message as _;
 use quorate_base::time::clock::Deadline;
-use quorate_core::dropped::{DropRecord, DroppedLedger, ExpiryRecord, dropped_key, expired_key};
 use quorate_core::name::LedgerName;
 use quorate_core::note::SignedNote;
 use quorate_core::position::TreeSize;
+use quorate_core::system::dropped::{DropRecord, DroppedLedger, ExpiryRecord, dropped_key, expired_key};
 use quorate_proto::convert::{CheckpointParts, path_to_wire};
 use quorate_proto::v1;
 

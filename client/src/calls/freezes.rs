@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use prost::Message as _;
-use quorate_core::frozen::{FROZEN_PREFIX, FreezeRecord, frozen_key};
 use quorate_core::name::LedgerName;
 use quorate_core::position::{LogIndex, Micros, Revision};
 use quorate_core::state_tree::Query;
+use quorate_core::system::frozen::{FROZEN_PREFIX, FreezeRecord, frozen_key};
 use quorate_proto::v1;
 use quorate_verifier as verify;
 

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use prost::Message as _;
-use quorate_core::features::KNOWS_SIGNED_WRITES;
-use quorate_core::hardening::{ADMIN_SIGNATURE_KEY, HardeningRecord, RecordWrite, SystemRecords};
 use quorate_core::hash::Hash;
 use quorate_core::name::ClusterId;
+use quorate_core::system::features::KNOWS_SIGNED_WRITES;
+use quorate_core::system::hardening::{ADMIN_SIGNATURE_KEY, HardeningRecord, RecordWrite, SystemRecords};
 use quorate_proto::{convert, v1};
 
 use super::admin_records;

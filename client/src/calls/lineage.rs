@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use quorate_core::checkpoint::Checkpoint;
 use quorate_core::hash::Hash;
-use quorate_core::lineage::LINEAGE_PREFIX;
 use quorate_core::name::{LedgerName, Origin};
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::TreeSize;
 use quorate_core::proof::consistency;
 use quorate_core::state_tree::Query;
+use quorate_core::system::lineage::LINEAGE_PREFIX;
 
 use crate::client::Client;
 use crate::error::{Distrust, Error};
@@ -19,7 +19,7 @@ use crate::ledger::Ledger;
 use crate::options::{CheckpointOptions, ReadOptions};
 use crate::trust::Prover as _;
 
-pub use quorate_core::lineage::{Lineage, LineageLedger};
+pub use quorate_core::system::lineage::{Lineage, LineageLedger};
 
 /// The proof that the history of this cluster begins with an old checkpoint.
 #[derive(Debug, Clone)]

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use prost::Message as _;
-use quorate_core::access::credential_id;
-use quorate_core::login::{LoginRecord, Token, TokenId};
 use quorate_core::name::LedgerName;
 use quorate_core::position::Micros;
 use quorate_core::precondition::Precondition;
+use quorate_core::system::access::credential_id;
+use quorate_core::system::login::{LoginRecord, Token, TokenId};
 use quorate_proto::v1;
 
 use crate::api_key::ApiKey;
@@ -32,7 +32,7 @@ impl Client {
     /// registered is refused.
     ///
     /// No replica can use the token for a key of its own. Unless the token's audience names the key
-    /// ([`audience_for`](quorate_core::login::audience_for)), the client first commits the key to the ledger `_system`, and
+    /// ([`audience_for`](quorate_core::system::login::audience_for)), the client first commits the key to the ledger `_system`, and
     /// verifies that; the policy must list this ledger. A token can be tied to one key only. To stay logged in, log in again
     /// before the login ends.
     ///

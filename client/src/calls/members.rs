@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use prost::Message as _;
 use quorate_core::checkpoint::Checkpoint;
-use quorate_core::dropped::{DropRecord, dropped_key};
-use quorate_core::frozen::KNOWS_FREEZES;
-use quorate_core::hardening::InvitationKey;
 use quorate_core::name::LedgerName;
-use quorate_core::nodes::{InvitationRecord, invitation_key};
 use quorate_core::position::NodeId;
+use quorate_core::system::dropped::{DropRecord, dropped_key};
+use quorate_core::system::frozen::KNOWS_FREEZES;
+use quorate_core::system::hardening::InvitationKey;
+use quorate_core::system::nodes::{InvitationRecord, invitation_key};
 use quorate_proto::v1;
 
 use super::admin_records;

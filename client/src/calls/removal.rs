@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use prost::Message as _;
 use quorate_base::time::clock;
-use quorate_core::epochs::removal_subject;
-use quorate_core::hardening::AdminPublicKey;
 use quorate_core::name::LedgerName;
 use quorate_core::position::{Epoch, NodeId};
+use quorate_core::system::epochs::removal_subject;
+use quorate_core::system::hardening::AdminPublicKey;
 use quorate_proto::v1;
 
 use super::admin_records;

@@ -11,7 +11,7 @@ use prost::Message as _;
 use quorate_core::checkpoint::Checkpoint;
 use quorate_core::name::{ClusterOrigin, Origin};
 use quorate_core::note::SignedNote;
-use quorate_core::restore::{RESTORE_KEY, RestoreRecord};
+use quorate_core::system::restore::{RESTORE_KEY, RestoreRecord};
 use quorate_proto::v1;
 use quorate_verifier::{self as verify, restore_request};
 

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use quorate_base::time::clock;
-use quorate_core::frozen::{FROZEN_PREFIX, frozen_key};
 use quorate_core::name::LedgerName;
 use quorate_core::position::{LogIndex, Micros};
 use quorate_core::state_tree::Query;
+use quorate_core::system::frozen::{FROZEN_PREFIX, frozen_key};
 use quorate_core::trail;
 
 use super::freezes::{FreezeChange, freezes_in};

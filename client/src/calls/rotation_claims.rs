@@ -10,8 +10,8 @@ use futures::stream::FuturesUnordered;
 use prost::Message as _;
 use quorate_base::time::clock::Deadline;
 use quorate_core::answer::TrailErasures;
-use quorate_core::frozen::{FreezeRecord, frozen_key};
 use quorate_core::name::LedgerName;
+use quorate_core::system::frozen::{FreezeRecord, frozen_key};
 use quorate_core::trail;
 use quorate_proto::v1;
 

@@ -6,12 +6,12 @@
 use std::time::Duration;
 
 use quorate_base::time::clock;
-use quorate_core::access::{credential_id, credential_key, principal_key};
-use quorate_core::hardening::{
-    ADMIN_SIGNATURE_KEY, HARDENING_KEY, RecordWrite, SystemRecords, records_subject,
-};
 use quorate_core::name::LedgerName;
 use quorate_core::position::Micros;
+use quorate_core::system::access::{credential_id, credential_key, principal_key};
+use quorate_core::system::hardening::{
+    ADMIN_SIGNATURE_KEY, HARDENING_KEY, RecordWrite, SystemRecords, records_subject,
+};
 
 use super::system_records::ProvenState;
 use crate::client::Client;

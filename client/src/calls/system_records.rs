@@ -8,10 +8,10 @@ use futures::StreamExt as _;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use prost::Message as _;
-use quorate_core::hardening::{HARDENING_KEY, HardeningRecord, RecordWrite, SystemRecords};
 use quorate_core::name::LedgerName;
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_core::state_tree::Query;
+use quorate_core::system::hardening::{HARDENING_KEY, HardeningRecord, RecordWrite, SystemRecords};
 use quorate_proto::v1::{self, read_options::Consistency};
 
 use crate::client::Client;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use prost::Message as _;
-use quorate_core::hardening::AdminSignature;
+use quorate_core::system::hardening::AdminSignature;
 use quorate_proto::{ADMIN_SIGNATURE_METADATA, v1};
 use tonic::Request;
 use tonic::metadata::MetadataValue;

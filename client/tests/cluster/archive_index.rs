@@ -8,10 +8,10 @@ use quorate_client::{
     ArchiveIndexWriter, ArchiveSource, ArchivedLog, Client, DroppedLedger, Error, IndexFile, LogEntry,
     LogIndex, Query, ReadOptions, check_archive_index,
 };
-use quorate_core::dropped::DropRecord;
 use quorate_core::entry::Operation;
 use quorate_core::hash::{leaf_hash, sha256};
 use quorate_core::name::LedgerName;
+use quorate_core::system::dropped::DropRecord;
 use quorate_model::{Ledger, Op, put};
 use quorate_proto::convert::EntryParts;
 

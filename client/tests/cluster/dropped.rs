@@ -8,9 +8,9 @@ use quorate_client::{
     ArchiveSource, ArchivedLog, CheckpointOptions, Client, DroppedLedger, Error, LogEntry, LogIndex,
     MemoryTrust, ReadOptions, TrustStore,
 };
-use quorate_core::dropped::DropRecord;
 use quorate_core::hash::leaf_hash;
 use quorate_core::name::LedgerName;
+use quorate_core::system::dropped::DropRecord;
 use quorate_model::put;
 use quorate_proto::v1;
 

@@ -6,8 +6,8 @@ use prost::Message as _;
 use quorate_client::{
     Client, ClientBuilder, Distrust, Error, FileTrust, ReadOptions, Transaction, TrustError, TrustStore as _,
 };
-use quorate_core::epochs::{COSIGNERS_KEY, Cosigner, CosignerSet, EpochError};
 use quorate_core::state_tree::Query;
+use quorate_core::system::epochs::{COSIGNERS_KEY, Cosigner, CosignerSet, EpochError};
 use quorate_model::put;
 use quorate_proto::v1;
 

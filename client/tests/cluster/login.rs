@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use quorate_client::{ApiKey, Error, ReadOptions};
-use quorate_core::login::{LoginRecord, Token};
+use quorate_core::system::login::{LoginRecord, Token};
 use quorate_proto::v1;
 
 use crate::support::{Cluster, client};

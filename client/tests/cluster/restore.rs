@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use quorate_client::{ApiKey, Client, Error, MemoryTrust, RestoreRecord};
-use quorate_core::epochs::{COSIGNERS_KEY, Cosigner, CosignerSet};
-use quorate_core::restore::RESTORE_KEY;
+use quorate_core::system::epochs::{COSIGNERS_KEY, Cosigner, CosignerSet};
+use quorate_core::system::restore::RESTORE_KEY;
 use quorate_model::put;
 
 use crate::support::model::{self, node_key};

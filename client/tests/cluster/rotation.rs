@@ -7,8 +7,8 @@ use futures::future::join_all;
 use quorate_client::{
     CheckpointOptions, Client, Delivery, Error, Ledger, LogIndex, Policy, Query, ReadOptions, Transaction,
 };
-use quorate_core::frozen::FreezeState;
 use quorate_core::key::CosignerKey;
+use quorate_core::system::frozen::FreezeState;
 
 use crate::freshness::{detach, sign_at};
 use crate::support::model::{self, KEYS, node_key};

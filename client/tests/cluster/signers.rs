@@ -6,7 +6,7 @@ use prost::Message as _;
 use quorate_client::{
     Anchor, MembershipFile, MembershipFileError, Policy, Receipt, ReceiptRefusal, Signers, TreeSize,
 };
-use quorate_core::epochs::{COSIGNERS_KEY, Cosigner, CosignerSet};
+use quorate_core::system::epochs::{COSIGNERS_KEY, Cosigner, CosignerSet};
 use quorate_model::{ClusterKeys, Ledger, Shown, put};
 use quorate_proto::convert::{CheckpointParts, ItemParts};
 use quorate_proto::v1::EpochProof;

@@ -1,7 +1,6 @@
 //! Verifies the answer to a commit: that it is what was sent, and that it is in the log.
 
 use prost::Message as _;
-use quorate_core::access::ANONYMOUS;
 use quorate_core::answer::{
     AddedToOperation, AnswerError, CommitAnswer, Contents, IncludedTransaction, Meta, RebuiltTransaction,
     SentOperation, SentRequest, TransactionProof,
@@ -11,6 +10,7 @@ use quorate_core::hash::{Hash, leaf_hash};
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::proof::inclusion;
 use quorate_core::receipt::TransactionMeta;
+use quorate_core::system::access::ANONYMOUS;
 use quorate_proto::convert::{WireError, WireProblem};
 
 use crate::error::Distrust;

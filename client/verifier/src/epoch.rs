@@ -1,8 +1,8 @@
 //! Verifies a change of the cosigner set.
 
 use quorate_core::answer::Bundle;
-use quorate_core::epochs::{EpochChain, EpochError, EpochLink};
 use quorate_core::note::SignedNote;
+use quorate_core::system::epochs::{EpochChain, EpochError, EpochLink};
 use quorate_proto::convert::{CheckpointParts, ItemParts};
 use quorate_proto::v1;
 

@@ -2,12 +2,12 @@
 
 use quorate_core::agreement::AgreementError;
 use quorate_core::answer::AnswerError;
-use quorate_core::epochs::EpochError;
 use quorate_core::hash::Hash;
 use quorate_core::policy::PolicyError;
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_core::proof::ProofError;
 use quorate_core::receipt::ReceiptError;
+use quorate_core::system::epochs::EpochError;
 use quorate_proto::convert::WireError;
 
 /// Why an answer failed verification.

@@ -1,17 +1,17 @@
 //! Proves whether the cluster was restored, and whether that was accepted.
 //!
-//! The proof needs no age limit, because [only a pending restore can change](quorate_core::restore). It needs neither a role on
+//! The proof needs no age limit, because [only a pending restore can change](quorate_core::system::restore). It needs neither a role on
 //! `_system` nor that log's key in the policy.
 
 use std::error::Error;
 use std::sync::Arc;
 
 use prost::Message as _;
-use quorate_core::epochs::{COSIGNERS_KEY, CosignerSet};
 use quorate_core::name::{ClusterOrigin, LedgerName};
 use quorate_core::note::SignedNote;
 use quorate_core::policy::{CertifiedCheckpoint, Policy};
-use quorate_core::restore::{RESTORE_KEY, RestoreRecord};
+use quorate_core::system::epochs::{COSIGNERS_KEY, CosignerSet};
+use quorate_core::system::restore::{RESTORE_KEY, RestoreRecord};
 use quorate_proto::convert::CheckpointParts;
 use quorate_proto::v1::{self, read_options::Consistency};
 

@@ -6,13 +6,13 @@
 
 use std::collections::BTreeSet;
 
-use quorate_core::epochs::EpochChain;
 use quorate_core::key::VerifierKey;
 use quorate_core::name::Origin;
 use quorate_core::note::SignedNote;
 use quorate_core::policy::{CertifiedCheckpoint, Policy, PolicyError, PolicyFileError};
 use quorate_core::position::Epoch;
 use quorate_core::receipt::{Receipt, ReceiptError, VerifiedReceipt};
+use quorate_core::system::epochs::EpochChain;
 
 use crate::epoch::follow_epoch;
 use crate::error::Distrust;

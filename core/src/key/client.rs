@@ -4,7 +4,7 @@
 use p256::ecdsa::{Signature, VerifyingKey, signature::Verifier as _};
 
 use super::{ed25519, verifier::read_public_key};
-use crate::access::ed25519_key;
+use crate::system::access::ed25519_key;
 
 /// What precedes an uncompressed P-256 point in the DER of a `SubjectPublicKeyInfo` (RFC 5480). Accepting one encoding gives each
 /// key one ID, so that a revoked key cannot return under another.

@@ -11,7 +11,7 @@ use super::{KeyError, SignatureType, VerifierKey};
 use crate::checkpoint::Checkpoint;
 use crate::name::Origin;
 use crate::note::{Cosignature, NoteSignature, cosign_message};
-use crate::possession::NodeStatement;
+use crate::system::possession::NodeStatement;
 
 /// Info of the key derivation; the origin follows. The 1 is the version.
 const DERIVE_INFO: &str = "quorate log key v1 ";

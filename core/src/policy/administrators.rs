@@ -1,4 +1,4 @@
-//! The administrators whose signature lets a client [follow to a weaker set of replicas](crate::epochs).
+//! The administrators whose signature lets a client [follow to a weaker set of replicas](crate::system::epochs).
 //!
 //! A policy file names them in comment lines, so other parsers still read it. The fingerprint does not cover them.
 
@@ -11,7 +11,7 @@ use crate::hash::Hash;
 pub(super) const ADMINISTRATOR: &[u8] = b"quorate-administrator";
 
 impl Policy {
-    /// The [IDs](crate::access::credential_id) of the administrators' keys.
+    /// The [IDs](crate::system::access::credential_id) of the administrators' keys.
     #[must_use]
     pub const fn administrators(&self) -> &BTreeSet<Hash> {
         &self.administrators

@@ -21,7 +21,7 @@ use quorate_core::{
     name::{ClusterId, ClusterOrigin, LedgerName},
     policy::Policy,
     position::NodeId,
-    possession::{NodeStatement, Possession},
+    system::possession::{NodeStatement, Possession},
     text,
 };
 use quorate_ledger::{

@@ -4,8 +4,8 @@
 
 use bytes::Bytes;
 use quorate_core::{
-    hardening::{AdminKey, AdminPublicKey, HardeningRecord},
     name::ClusterId,
+    system::hardening::{AdminKey, AdminPublicKey, HardeningRecord},
 };
 use serde::{Deserialize, Serialize};
 

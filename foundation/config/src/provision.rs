@@ -14,12 +14,11 @@
 use std::path::{Path, PathBuf};
 
 use quorate_core::{
-    access::credential_id,
     block::BlockKey,
     key::{CosignerKey, LogKey},
     name::{ClusterId, ClusterOrigin, LedgerName},
     position::{Micros, NodeId},
-    possession::NodeStatement,
+    system::{access::credential_id, possession::NodeStatement},
 };
 use quorate_net::tls::{Authority, AuthorityError, Issued, PeerIdentity, files};
 use zeroize::Zeroizing;

@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, PoisonError, RwLock},
 };
 
-use quorate_core::access::{ANONYMOUS, OPERATOR, validate_principal};
+use quorate_core::system::access::{ANONYMOUS, OPERATOR, validate_principal};
 use serde::{Deserialize, Serialize};
 
 use crate::ValidationError;

@@ -8,9 +8,9 @@ use axum::http::{HeaderMap, StatusCode};
 use bytes::Bytes;
 use prost::Message as _;
 use quorate_client::{ApiKey, Client, ClientBuilder, Hash, Policy, ReadOptions, Relay};
-use quorate_core::access::{ANONYMOUS, CredentialRecord, credential_key};
 use quorate_core::hash::sha256;
 use quorate_core::name::LedgerName;
+use quorate_core::system::access::{ANONYMOUS, CredentialRecord, credential_key};
 use serde_json::json;
 use tokio::sync::watch;
 

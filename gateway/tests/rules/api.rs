@@ -1,8 +1,8 @@
 //! The JSON API.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use quorate_core::access::Role;
 use quorate_core::hash::sha256;
+use quorate_core::system::access::Role;
 use quorate_memory::MemoryCluster;
 use quorate_notary::{Artifact, Artifacts, NotarizeOptions, Notary, Record};
 use serde_json::{Value, json};

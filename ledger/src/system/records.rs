@@ -1,10 +1,10 @@
 //! The system records of the settings and of each ledger, and their validation.
 
 use quorate_core::{
-    access::LEDGER_PREFIX,
     entry::MAX_NOT_AFTER,
     key::{KeyError, SignatureType, VerifierKey},
     name::{ClusterOrigin, LedgerName, Origin},
+    system::access::LEDGER_PREFIX,
 };
 
 use crate::view::Settings;

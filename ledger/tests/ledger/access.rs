@@ -2,14 +2,14 @@
 
 use prost::{Message, bytes::Bytes};
 use quorate_core::{
-    access::{
-        ACCESS_KEY, AccessRecord, CredentialRecord, Grant, PrincipalRecord, Role, credential_key,
-        ed25519_key, principal_key,
-    },
     authorship::AuthorKey,
     name::LedgerName,
     position::Micros,
     receipt::TransactionMeta,
+    system::access::{
+        ACCESS_KEY, AccessRecord, CredentialRecord, Grant, PrincipalRecord, Role, credential_key,
+        ed25519_key, principal_key,
+    },
 };
 use quorate_ledger::{
     access::{BadCredential, Denial},

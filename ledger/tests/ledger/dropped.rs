@@ -3,8 +3,8 @@
 use prost::Message;
 use quorate_core::{
     answer::LeafProof,
-    dropped::{DropRecord, dropped_key, is_location},
     position::Micros,
+    system::dropped::{DropRecord, dropped_key, is_location},
     tree::Frontier,
 };
 use quorate_ledger::{

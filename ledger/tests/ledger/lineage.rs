@@ -2,10 +2,12 @@
 
 use prost::{Message, bytes::Bytes};
 use quorate_core::{
-    access::CLUSTER,
     name::{ClusterId, ClusterOrigin, LedgerName},
     position::{Epoch, Micros},
-    restore::{RESTORE_KEY, RestoreRecord},
+    system::{
+        access::CLUSTER,
+        restore::{RESTORE_KEY, RestoreRecord},
+    },
 };
 use quorate_ledger::{
     block::{Request, Write},

@@ -2,11 +2,13 @@
 
 use prost::{Message, bytes::Bytes};
 use quorate_core::{
-    access::credential_id,
-    login::{
-        ClaimPattern, IssuerRecord, LoginRecord, LoginRule, ProvidersRecord, Token, TokenId, issuer_key,
-    },
     position::Micros,
+    system::{
+        access::credential_id,
+        login::{
+            ClaimPattern, IssuerRecord, LoginRecord, LoginRule, ProvidersRecord, Token, TokenId, issuer_key,
+        },
+    },
 };
 use quorate_ledger::{
     access::{Access, AccessDocuments, BadCredential, Denial},

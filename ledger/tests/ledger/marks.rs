@@ -1,10 +1,10 @@
 //! Which roles the leader lets approve and lift, and how it stamps their transactions.
 
 use quorate_core::{
-    access::{AccessRecord, Grant, PrincipalRecord, Role},
     mark::{Authority, Mark},
     name::LedgerName,
     seal::AMENDMENT,
+    system::access::{AccessRecord, Grant, PrincipalRecord, Role},
 };
 use quorate_ledger::{
     access::{Access, AccessDocuments},

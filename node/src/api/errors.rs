@@ -7,11 +7,11 @@
 //! A refusal is an answer; a [`StoreFault`] is not. [`Problem`] keeps the two apart on the way up, and the
 //! code that answers the call stops the node on a fault.
 
-use quorate_core::hardening::HardeningError;
+use quorate_core::system::hardening::HardeningError;
 use quorate_core::{
-    dropped::DroppedLedger,
     position::{LogIndex, Revision},
     seal::SealError,
+    system::dropped::DroppedLedger,
 };
 use quorate_ledger::{
     access::Denial,

@@ -5,7 +5,7 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
-use quorate_core::access::ANONYMOUS;
+use quorate_core::system::access::ANONYMOUS;
 use serde_json::{Value, json};
 
 /// The largest record, bytes: less than 3 MiB in 1,440 minutes.

@@ -8,11 +8,11 @@ use std::{
 use bytes::Bytes;
 use prost::Message as _;
 use quorate_core::{
-    access::AUDIT_LOGIN_PREFIX,
     hash::{Hash, sha256},
     name::LedgerName,
     position::NodeId,
     precondition::Precondition,
+    system::access::AUDIT_LOGIN_PREFIX,
 };
 use quorate_ledger::{block::Request, outcome::RequestOutcome, system::ledger_key};
 use serde_json::Value;
@@ -22,7 +22,7 @@ use super::denials::Denials;
 use crate::{
     context::NodeContext,
     peer::Peers,
-    sequencer::{Sequencer, SubmitError, documents},
+    sequencer::{Sequencer, SubmitError, system_records},
     signer::Signer,
     sync::lock,
 };
@@ -153,7 +153,7 @@ impl AuditTrail {
         // The request ID and the node's log outlive an erasure, so neither may depend on a login's subject.
         let permanent = if key.starts_with(AUDIT_LOGIN_PREFIX) { "" } else { &value };
         let once = Bytes::copy_from_slice(sha256(&[key.as_bytes(), permanent.as_bytes()]).as_bytes());
-        let request = documents::request(
+        let request = system_records::request(
             once,
             vec![(key.into(), value.clone().into())],
             Vec::new(),
@@ -180,9 +180,9 @@ impl AuditTrail {
             return Ok(());
         }
         let key = ledger_key(&name);
-        let record = documents::ledger_record(node, &name, signer.log_key(&name).verifier().to_string());
+        let record = system_records::ledger_record(node, &name, signer.log_key(&name).verifier().to_string());
         let (put, new) = ((key.clone(), record.encode_to_vec()), Precondition::Absent(key.clone().into()));
-        let request = documents::request(key.into(), vec![put], vec![new], &node.clock);
+        let request = system_records::request(key.into(), vec![put], vec![new], &node.clock);
         sequencer.submit(request.map_err(|error| SubmitError::Stopped(error.to_string()))?).await.map(drop)
     }
 }

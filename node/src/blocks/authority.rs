@@ -19,11 +19,13 @@ use std::sync::{
 
 use prost::Message as _;
 use quorate_core::{
-    access::{CLUSTER, LEDGER_PREFIX},
-    hardening::HARDENING_KEY,
     key::LogKey,
     name::LedgerName,
     position::NodeId,
+    system::{
+        access::{CLUSTER, LEDGER_PREFIX},
+        hardening::HARDENING_KEY,
+    },
 };
 use quorate_ledger::{
     block::{Block, Genesis, Request, Write},

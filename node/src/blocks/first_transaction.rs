@@ -6,13 +6,15 @@
 use bytes::Bytes;
 use prost::Message as _;
 use quorate_core::{
-    access::{FIRST_CLIENT, Grant, LEDGER_PREFIX, MAX_GRANTS, Role},
     answer::KeyRange,
     entry::MAX_OPS,
-    hardening::HARDENING_KEY,
     name::{LedgerName, NameError},
     position::NodeId,
-    restore::{RESTORE_KEY, RestoreRecord},
+    system::{
+        access::{FIRST_CLIENT, Grant, LEDGER_PREFIX, MAX_GRANTS, Role},
+        hardening::HARDENING_KEY,
+        restore::{RESTORE_KEY, RestoreRecord},
+    },
 };
 use quorate_ledger::{
     block::Request,

@@ -23,7 +23,7 @@ use crate::{
     membership::MembershipService,
     sequencer::{
         Sequencer, SubmitError,
-        documents::{self, RandomError},
+        system_records::{self, RandomError},
     },
     signer::Signer,
 };
@@ -94,8 +94,8 @@ impl Bootstrap {
         let renewed = first_transaction::next_renewal(&self.node.cluster, &view, log_vkey)?;
         if !renewed.is_empty() {
             // A repeated renewal is rejected anyway, and an earlier leader could have used up a predictable key.
-            let key = [renewal::IDEMPOTENCY_PREFIX, &documents::salt()?].concat();
-            return Ok(documents::request(key.into(), renewed, Vec::new(), &self.node.clock)?);
+            let key = [renewal::IDEMPOTENCY_PREFIX, &system_records::salt()?].concat();
+            return Ok(system_records::request(key.into(), renewed, Vec::new(), &self.node.clock)?);
         }
         let records = first_transaction::records(&self.node.cluster, &view, log_vkey)?;
         let keys = records.iter().map(|(key, _)| Bytes::from(key.clone()));
@@ -105,7 +105,7 @@ impl Bootstrap {
             Some(key) => vec![Precondition::Absent(key.clone())],
             None => keys.map(Precondition::Absent).collect(),
         };
-        Ok(documents::request(
+        Ok(system_records::request(
             lineage.unwrap_or(Bytes::from_static(b"found")),
             records,
             new,

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use prost::Message;
 use quorate_core::{
     answer::LeafProof,
-    dropped::{DropRecord, DroppedLedger, dropped_key},
     hash::Hash,
     name::LedgerName,
     position::TreeSize,
+    system::dropped::{DropRecord, DroppedLedger, dropped_key},
     trail,
 };
 use quorate_ledger::outcome::RequestOutcome;

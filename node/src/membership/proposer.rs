@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use prost::Message as _;
 use quorate_core::{
-    hardening::{ADMIN_SIGNATURE_KEY, AdminSignature},
     position::Micros,
     precondition::Precondition,
+    system::hardening::{ADMIN_SIGNATURE_KEY, AdminSignature},
 };
 use quorate_ledger::{
     access::Denial,
@@ -15,7 +15,7 @@ use quorate_ledger::{
 use super::refusal::Refusal;
 use crate::{
     clock::Clock,
-    sequencer::{Sequencer, documents},
+    sequencer::{Sequencer, system_records},
 };
 
 pub(super) struct Proposer<'a> {
@@ -49,7 +49,7 @@ impl Proposer<'_> {
         records.extend(
             self.signature.map(|signature| (ADMIN_SIGNATURE_KEY.to_vec(), signature.encode_to_vec())),
         );
-        let mut request = documents::request(documents::salt()?, records, conditions, self.clock)?;
+        let mut request = system_records::request(system_records::salt()?, records, conditions, self.clock)?;
         if let Some(put) = request.writes.first_mut().and_then(|write| write.put.as_mut()) {
             put.attributes = attributes;
         }

@@ -3,15 +3,14 @@
 use std::sync::Arc;
 
 use quorate_core::{
-    dropped::DroppedLedger,
-    hardening::HardeningError,
     name::LedgerName,
     position::{NodeId, TreeSize},
+    system::{dropped::DroppedLedger, hardening::HardeningError},
 };
 
 use crate::{
     consensus::ReadError,
-    sequencer::{SubmitError, documents::RandomError},
+    sequencer::{SubmitError, system_records::RandomError},
     store::faults::StoreFault,
 };
 

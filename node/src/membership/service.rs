@@ -18,9 +18,9 @@ use std::{
 use bytes::Bytes;
 use prost::Message;
 use quorate_core::{
-    hardening::{AdminSignature, HardeningError},
     position::{Epoch, Micros, NodeId},
     precondition::Precondition,
+    system::hardening::{AdminSignature, HardeningError},
 };
 use quorate_ledger::{
     outcome::{Rejection, RequestOutcome},

@@ -7,7 +7,7 @@ use std::{
 };
 
 use jsonwebtoken::{AlgorithmFamily, Header, decode_header, errors::ErrorKind};
-use quorate_core::login::{IssuerRecord, UrlError, is_same_issuer, validate_url};
+use quorate_core::system::login::{IssuerRecord, UrlError, is_same_issuer, validate_url};
 use serde::{Deserialize, de::DeserializeOwned};
 
 use super::{key_set::KeySet, signatures};

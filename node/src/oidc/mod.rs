@@ -1,7 +1,7 @@
 //! Tokens of identity providers (OpenID Connect): whether one was signed by its issuer.
 //!
 //! Contract: a token is verified with keys that the issuer's document in `_system` has, or that come from where this document
-//! says. No URL, key or certificate in a token is ever used. What the token then means is judged by [`quorate_core::login`].
+//! says. No URL, key or certificate in a token is ever used. What the token then means is judged by [`quorate_core::system::login`].
 //!
 //! The parts: `keys` (the issuers' public keys, and when they are fetched), `key_set` (their format), `signatures` (the algorithms).
 

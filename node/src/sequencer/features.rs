@@ -14,7 +14,7 @@ use quorate_ledger::{
     view::View,
 };
 
-use super::{documents, gather::SubmitError};
+use super::{gather::SubmitError, system_records};
 use crate::{
     config::Limits,
     consensus::{Consensus, Role},
@@ -68,7 +68,7 @@ impl FeatureGate {
         // Requests that need it at the same time are answered by one record.
         let key = Bytes::from(format!("features/{newest}"));
         let record = (FEATURES_KEY.to_vec(), FeaturesRecord { newest }.encode_to_vec());
-        let record = documents::request(key, vec![record], Vec::new(), &self.node.clock);
+        let record = system_records::request(key, vec![record], Vec::new(), &self.node.clock);
         record.map(Some).map_err(|error| SubmitError::Stopped(error.to_string()))
     }
 

@@ -20,12 +20,12 @@ mod admission;
 mod block_time;
 mod contention;
 mod crowd;
-pub(crate) mod documents;
 mod features;
 mod gather;
 mod pace;
 mod retries;
 mod run;
+pub(crate) mod system_records;
 #[cfg(test)]
 mod tests;
 

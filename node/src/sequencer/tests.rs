@@ -14,8 +14,8 @@ use quorate_core::{
     key::CosignerKey,
     name::{ClusterId, ClusterOrigin},
     position::{LogIndex, NodeId},
-    possession::{NodeStatement, Possession},
     precondition::Precondition,
+    system::possession::{NodeStatement, Possession},
 };
 use quorate_ledger::{
     block::{Condition, Request},
@@ -27,7 +27,7 @@ use quorate_ledger::{
 };
 use tower::BoxError;
 
-use super::{Sequencer, Strain, SubmitError, crowd::PATIENCE, documents};
+use super::{Sequencer, Strain, SubmitError, crowd::PATIENCE, system_records};
 use crate::{
     blocks::Chain,
     clock::Clock,
@@ -168,7 +168,7 @@ impl Leader {
 
     fn request(&self, key: &str, written: Vec<(Vec<u8>, Vec<u8>)>, condition: Precondition) -> Request {
         let key = Bytes::from(key.to_owned());
-        documents::request(key, written, vec![condition], &self.node.clock).unwrap()
+        system_records::request(key, written, vec![condition], &self.node.clock).unwrap()
     }
 
     /// Writes the settings, which changes nothing, under a condition.

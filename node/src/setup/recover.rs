@@ -450,8 +450,8 @@ fn copy_tree(from: &Path, to: &Path) -> Result<(), ContinueError> {
 #[cfg(test)]
 mod tests {
     use quorate_core::{
-        access::CLUSTER,
         name::{ClusterId, ClusterOrigin},
+        system::access::CLUSTER,
     };
     use quorate_ledger::block::Request;
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use quorate_archive::{Archive, ArchivedLedger, Block, Transaction};
 use quorate_core::answer::KeyRange;
 use quorate_core::{
-    access::LEDGER_PREFIX, entry::Operation, name::LedgerName, policy::Policy, position::Micros,
+    entry::Operation, name::LedgerName, policy::Policy, position::Micros, system::access::LEDGER_PREFIX,
 };
 use quorate_ledger::{
     effects::{Content, TransactionRecord},

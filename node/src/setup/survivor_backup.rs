@@ -15,13 +15,15 @@ use prost::Message as _;
 use quorate_archive::Writer;
 use quorate_core::{
     answer::{Bundle, Contents, LeafProof},
-    dropped::dropped_key,
     entry::{OpKind, Operation},
-    epochs::{COSIGNERS_KEY, EpochChain, EpochLink},
     name::LedgerName,
     note::SignedNote,
     policy::Policy,
     position::{Epoch, LogIndex, Revision, TreeSize},
+    system::{
+        dropped::dropped_key,
+        epochs::{COSIGNERS_KEY, EpochChain, EpochLink},
+    },
     trail::{self, StandIn},
 };
 use quorate_ledger::system::ledger_key;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_base::time::clock;
 use quorate_client::{Client, Error, Hash};
-use quorate_core::access::{OPERATOR, Right};
+use quorate_core::system::access::{OPERATOR, Right};
 
 use crate::access::ClientKey;
 

@@ -6,10 +6,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use prost::Message as _;
 use quorate_client::{Client, Error, ReadOptions};
-use quorate_core::access::{ACCESS_KEY, ANONYMOUS, AccessRecord, PrincipalRecord, Right, principal_key};
 use quorate_core::hash::sha256;
 use quorate_core::key::VerifierKey;
 use quorate_core::name::LedgerName;
+use quorate_core::system::access::{
+    ACCESS_KEY, ANONYMOUS, AccessRecord, PrincipalRecord, Right, principal_key,
+};
 
 use crate::progress::Progress;
 

@@ -10,10 +10,10 @@ use std::time::Duration;
 use futures::TryStreamExt as _;
 use prost::Message as _;
 use quorate_client::{Client, Delivery, Error, LogIndex, LogLeaf, Meta, ReadOptions, TransactionRecord};
-use quorate_core::access::{ACCESS_KEY, CREDENTIAL_PREFIX, CredentialRecord};
 use quorate_core::batch::RootVerifier;
-use quorate_core::lineage::LINEAGE_PREFIX;
 use quorate_core::name::LedgerName;
+use quorate_core::system::access::{ACCESS_KEY, CREDENTIAL_PREFIX, CredentialRecord};
+use quorate_core::system::lineage::LINEAGE_PREFIX;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::Instant;
 

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::access::CredentialRecord;
 use quorate_core::authorship::Signer;
 use quorate_core::entry::MAX_NOT_AFTER;
 use quorate_core::hash::Hash;
 use quorate_core::name::ClusterId;
 use quorate_core::position::Micros;
+use quorate_core::system::access::CredentialRecord;
 
 use crate::authored::AuthoredTransaction;
 
@@ -101,12 +101,12 @@ impl SigningKeys {
 mod tests {
     use prost::Message as _;
     use quorate_client::LogLeaf;
-    use quorate_core::access::ed25519_key;
     use quorate_core::answer::Meta;
     use quorate_core::authorship::{AuthorKey, SignedMeta, Statement, WriteDigest, hash_preconditions};
     use quorate_core::entry::{OpKind, Operation, TransactionLeaf, meta_digest, ops_root};
     use quorate_core::name::{ClusterOrigin, LedgerName};
     use quorate_core::position::{LogIndex, Revision};
+    use quorate_core::system::access::ed25519_key;
 
     use super::*;
 

@@ -6,17 +6,22 @@
 use bytes::Bytes;
 use prost::Message;
 use quorate_core::{
-    access::{
-        ACCESS_KEY, AccessRecord, CredentialRecord, Grant, PrincipalRecord, RevocationRecord, Role,
-        credential_key, principal_key, revocation_key,
-    },
-    features::{FEATURES_KEY, FeaturesRecord, SIGNED_WRITES},
-    hardening::{AdminKey, AdminPublicKey, HARDENING_KEY, HardeningRecord, SystemView, is_administrative},
     hash::Hash,
-    login::{
-        ClaimPattern, IssuerRecord, LoginRule, PROVIDERS_KEY, ProvidersRecord, issuer_key, validate_key_set,
-    },
     name::{ClusterId, ClusterOrigin},
+    system::{
+        access::{
+            ACCESS_KEY, AccessRecord, CredentialRecord, Grant, PrincipalRecord, RevocationRecord, Role,
+            credential_key, principal_key, revocation_key,
+        },
+        features::{FEATURES_KEY, FeaturesRecord, SIGNED_WRITES},
+        hardening::{
+            AdminKey, AdminPublicKey, HARDENING_KEY, HardeningRecord, SystemView, is_administrative,
+        },
+        login::{
+            ClaimPattern, IssuerRecord, LoginRule, PROVIDERS_KEY, ProvidersRecord, issuer_key,
+            validate_key_set,
+        },
+    },
 };
 
 use crate::v1;

@@ -2,10 +2,12 @@
 
 use bytes::Bytes;
 use quorate_core::{
-    access::{CredentialRecord, Grant, PrincipalRecord, principal_key},
-    hardening::SystemView,
     hash::Hash,
-    login::{ClaimPattern, IssuerRecord, LoginRule, issuer_key},
+    system::{
+        access::{CredentialRecord, Grant, PrincipalRecord, principal_key},
+        hardening::SystemView,
+        login::{ClaimPattern, IssuerRecord, LoginRule, issuer_key},
+    },
 };
 
 use crate::v1;

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_core::{
+use quorate_core::system::{
     hardening::SystemView,
     login::{is_public_provider, names_owner},
 };

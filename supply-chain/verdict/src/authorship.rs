@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use quorate_core::access::ANONYMOUS;
 use quorate_core::authorship::{SignatureError, SignedMeta, Signer};
 use quorate_core::hash::Hash;
 use quorate_core::mark::Authority;
 use quorate_core::name::{NameError, Origin};
 use quorate_core::position::LogIndex;
 use quorate_core::receipt::VerifiedReceipt;
+use quorate_core::system::access::ANONYMOUS;
 
 /// Why the signer of a transaction cannot be determined.
 #[derive(Debug, thiserror::Error)]

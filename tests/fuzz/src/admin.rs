@@ -6,14 +6,16 @@ use ed25519_dalek::{Signer as _, SigningKey};
 use prost::Message as _;
 use quorate_admin::apply::Declaration;
 use quorate_core::{
-    access::{CLUSTER, Grant, PrincipalRecord, Role, principal_key},
     authorship::AuthorKey,
-    hardening::{
-        ADMIN_SIGNATURE_KEY, AdminKey, AdminSignature, HARDENING_KEY, HardeningRecord, RecordWrite,
-        SystemRecords, SystemTransaction, records_subject,
-    },
     name::LedgerName,
     position::{LogIndex, Micros},
+    system::{
+        access::{CLUSTER, Grant, PrincipalRecord, Role, principal_key},
+        hardening::{
+            ADMIN_SIGNATURE_KEY, AdminKey, AdminSignature, HARDENING_KEY, HardeningRecord, RecordWrite,
+            SystemRecords, SystemTransaction, records_subject,
+        },
+    },
 };
 use quorate_fixtures::ledger::{
     nodes::founders,

@@ -2,7 +2,7 @@
 //! every start. Whatever the requests are, each gets an outcome, and the stored state can be opened again.
 
 use prost::Message;
-use quorate_core::access::{Grant, Role};
+use quorate_core::system::access::{Grant, Role};
 use quorate_fixtures::ledger::{
     nodes::{founders, invitation, joining, put_invitation, put_node},
     replica::{Replica, START, birth, block, origin},

@@ -13,11 +13,11 @@ use quorate_core::{
     evidence::{Evidence, NodeKeys},
     hash::Hash,
     key::VerifierKey,
-    login::Token,
     note::SignedNote,
     policy::Policy,
     position::NodeId,
     receipt::Receipt,
+    system::login::Token,
     text,
     tree::tile::TilePath,
 };

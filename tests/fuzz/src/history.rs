@@ -5,14 +5,13 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use prost::Message;
 use quorate_core::{
-    access::CLUSTER,
     block::BlockKey,
     checkpoint::Checkpoint,
     key::{CosignerKey, LogKey},
     name::LedgerName,
     note::SignedNote,
     position::{Micros, NodeId, Term},
-    possession::Possession,
+    system::{access::CLUSTER, possession::Possession},
 };
 use quorate_fixtures::ledger::{
     nodes::{founders, record_of},

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use quorate_core::{
-    epochs::{COSIGNERS_KEY, Cosigner, CosignerSet},
     policy::Policy,
     position::TreeSize,
+    system::epochs::{COSIGNERS_KEY, Cosigner, CosignerSet},
 };
 use quorate_model::{ClusterKeys, Ledger, put};
 use quorate_proto::{

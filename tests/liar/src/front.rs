@@ -1,7 +1,7 @@
 //! The liar as clients see it: the service of a node with its certificate, in front of honest nodes.
 
 use futures::{StreamExt as _, stream::BoxStream};
-use quorate_core::hardening::HARDENING_KEY;
+use quorate_core::system::hardening::HARDENING_KEY;
 use quorate_node::tls::{Limits, Listener, listen};
 use quorate_proto::v1::{
     self,

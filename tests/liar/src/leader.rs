@@ -10,8 +10,8 @@ use futures::{StreamExt as _, future::join_all, stream};
 use prost::Message as _;
 use quorate_core::{
     block::BlockKey,
-    login::Attestation,
     position::{NodeId, Term},
+    system::login::Attestation,
 };
 use quorate_ledger::{apply::apply, block::Block, outcome::RequestOutcome};
 use quorate_node::{

@@ -2,16 +2,16 @@
 
 use bytes::Bytes;
 use prost::Message as _;
-use quorate_core::access::{
+use quorate_core::authorship::AuthorKey;
+use quorate_core::hash::sha256;
+use quorate_core::name::LedgerName;
+use quorate_core::system::access::{
     ACCESS_KEY, ANONYMOUS, AccessRecord, CredentialRecord, Grant, PrincipalRecord, Role, credential_id,
     ed25519_key, principal_key,
 };
-use quorate_core::authorship::AuthorKey;
-use quorate_core::frozen::{FreezeRecord, FreezeState, frozen_key};
-use quorate_core::hardening::{AdminKey, HardeningRecord};
-use quorate_core::hash::sha256;
-use quorate_core::name::LedgerName;
-use quorate_core::restore::RESTORE_KEY;
+use quorate_core::system::frozen::{FreezeRecord, FreezeState, frozen_key};
+use quorate_core::system::hardening::{AdminKey, HardeningRecord};
+use quorate_core::system::restore::RESTORE_KEY;
 use quorate_fixtures::ledger::replica::{CLUSTER_ID, origin};
 use quorate_fixtures::ledger::requests::put;
 use quorate_ledger::access::{Access, AccessDocuments};

@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use quorate_client::{Client, ClientBuilder, Ledger};
-use quorate_core::access::{ANONYMOUS, Role};
-use quorate_core::frozen::FreezeState;
 use quorate_core::name::LedgerName;
 use quorate_core::policy::Policy;
+use quorate_core::system::access::{ANONYMOUS, Role};
+use quorate_core::system::frozen::FreezeState;
 use quorate_ledger::outcome::RequestOutcome;
 use quorate_trail::names;
 

@@ -2,8 +2,8 @@
 
 use std::fmt::Display;
 
-use quorate_core::hardening::HardeningError;
 use quorate_core::seal::SealError;
+use quorate_core::system::hardening::HardeningError;
 use quorate_ledger::access::Denial;
 use quorate_ledger::outcome::{KeyState, Rejection};
 use quorate_proto::convert;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::stream::{self, BoxStream, StreamExt as _};
 use quorate_core::name::LedgerName;
-use quorate_core::restore::RESTORE_KEY;
+use quorate_core::system::restore::RESTORE_KEY;
 use quorate_proto::v1::{self, ledger_server};
 use tonic::{Code, Request, Response, Status, Streaming};
 

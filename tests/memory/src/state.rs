@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message as _;
-use quorate_core::access::CLUSTER;
 use quorate_core::entry::{Salt, request_id};
 use quorate_core::name::LedgerName;
 use quorate_core::policy::Policy;
-use quorate_core::restore::{RESTORE_KEY, RestoreRecord};
+use quorate_core::system::access::CLUSTER;
+use quorate_core::system::restore::{RESTORE_KEY, RestoreRecord};
 use quorate_fixtures::ledger::nodes::founders;
 use quorate_fixtures::ledger::replica::{CLUSTER_ID, CLUSTER_NAME, Replica, block, genesis, origin, record};
 use quorate_fixtures::ledger::requests::put;

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, fs, time::Duration};
 
 use futures::future::join_all;
 use quorate_client::{AccessChange, ApiKey, Client, Error, ReadOptions, Transaction};
-use quorate_core::login::audience_for;
+use quorate_core::system::login::audience_for;
 use quorate_tests::{cluster::Cluster, shell::Ran};
 use rand::{RngExt as _, SeedableRng as _, seq::IndexedRandom as _};
 use rand_chacha::ChaCha8Rng;

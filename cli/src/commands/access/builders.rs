@@ -2,7 +2,7 @@
 
 use quorate_admin::access as admin;
 use quorate_client::{Access, Grant};
-use quorate_core::access::ANONYMOUS;
+use quorate_core::system::access::ANONYMOUS;
 
 use crate::output::text::shell_word;
 use crate::session::Session;

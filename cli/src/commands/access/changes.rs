@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use quorate_admin::access::KeyState;
-use quorate_admin::access::trail::{self, Action, Recorded};
+use quorate_admin::access::audit_log::{self, Action, Recorded};
 use quorate_base::time::clock;
 use quorate_client::{Access, Hash};
 use serde::Serialize;
@@ -51,9 +51,9 @@ struct ValidKey {
 
 pub(super) async fn run(session: &Session, args: &Args) -> Result<Exit, CliError> {
     let of_certificate = args.certificate.as_deref().map(client_key_in).transpose()?.map(|key| key.id());
-    let mut changes = trail::actions(&session.client).await?;
+    let mut changes = audit_log::actions(&session.client).await?;
     if let Some(key) = args.key.or(of_certificate) {
-        changes = trail::derived_from(changes, &key);
+        changes = audit_log::derived_from(changes, &key);
     }
     if changes.iter().any(|change| change.value.is_truncated()) {
         session

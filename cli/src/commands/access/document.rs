@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use quorate_admin::access::{KeyState, grants_of, must_sign};
 use quorate_base::time::clock;
 use quorate_client::{Access, Credential, Micros};
-use quorate_core::access::{self, ANONYMOUS, OPERATOR};
-use quorate_core::hardening::HardeningRecord;
+use quorate_core::system::access::{self, ANONYMOUS, OPERATOR};
+use quorate_core::system::hardening::HardeningRecord;
 use serde::Serialize;
 
 use crate::output::{Table, json, text, time};

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::builder::PossibleValuesParser;
 use quorate_admin::access::{self as admin, Revocation};
 use quorate_client::{Access, Bytes, Grant, Hash};
-use quorate_core::access::{self, ANONYMOUS, OPERATOR, Role};
+use quorate_core::system::access::{self, ANONYMOUS, OPERATOR, Role};
 
 use super::builders::warn_of_unrestricted_builders;
 use super::keys::client_key_in;

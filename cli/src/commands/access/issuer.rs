@@ -13,7 +13,7 @@ use quorate_admin::access::{
 };
 use quorate_client::files::read_text;
 use quorate_client::{Bytes, ClaimPattern, Issuer, LoginRule};
-use quorate_core::login::{KeySetError, validate_key_set};
+use quorate_core::system::login::{KeySetError, validate_key_set};
 use serde::Serialize;
 
 use self::client_options::ClientOptions;

@@ -14,7 +14,7 @@ use quorate_client::files::{
 };
 use quorate_client::{Access, ApiKey, Credential, Error, Grant, Micros, Outcome};
 use quorate_context::identity;
-use quorate_core::access::ed25519_key;
+use quorate_core::system::access::ed25519_key;
 use serde::Serialize;
 
 use super::builders::warn_of_unrestricted_builders;

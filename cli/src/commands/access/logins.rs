@@ -1,6 +1,6 @@
 //! `quorate access logins`: who logged in with a token, and the erasure of those records.
 
-use quorate_admin::access::trail::{self, Login, Recorded};
+use quorate_admin::access::audit_log::{self, Login, Recorded};
 use serde::Serialize;
 
 use crate::confirm::confirm;
@@ -44,7 +44,7 @@ pub(super) async fn run(session: &Session, args: &Args) -> Result<Exit, CliError
     let keep = |login: &Login| {
         login.key_id.starts_with(&key) && args.subject.as_deref().is_none_or(|person| login.is_of(person))
     };
-    let logins = trail::logins(&session.client, keep).await?;
+    let logins = audit_log::logins(&session.client, keep).await?;
     if let Some(subject) = args.subject.as_deref().filter(|_| args.erase) {
         if logins.is_empty() {
             return Err(CliError::not_found(
@@ -60,7 +60,7 @@ pub(super) async fn run(session: &Session, args: &Args) -> Result<Exit, CliError
             &warning,
             &format!("this destroys {what} permanently"),
         )?;
-        trail::erase_logins(&session.client, &logins).await?;
+        audit_log::erase_logins(&session.client, &logins).await?;
     }
     session.output.result("logins", &Document { logins, erased: args.erase }, table)
 }

@@ -4,8 +4,8 @@ use quorate_admin::access::grants_of;
 use quorate_admin::hardening::unlisted_keys;
 use quorate_base::time::clock;
 use quorate_client::Access;
-use quorate_core::access::{Grant, Role};
-use quorate_core::hardening::{AdminPublicKey, is_administrative};
+use quorate_core::system::access::{Grant, Role};
+use quorate_core::system::hardening::{AdminPublicKey, is_administrative};
 
 use crate::session::Session;
 

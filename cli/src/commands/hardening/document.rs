@@ -2,7 +2,7 @@
 
 use quorate_admin::hardening::{unlisted_keys, valid_keys};
 use quorate_client::Micros;
-use quorate_core::hardening::{AdminKey, SystemRecords};
+use quorate_core::system::hardening::{AdminKey, SystemRecords};
 use serde::Serialize;
 
 use crate::output::{Table, text};

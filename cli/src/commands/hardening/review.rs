@@ -3,12 +3,12 @@
 use quorate_admin::access::subject_of;
 use quorate_admin::hardening::{Plan, may_write, valid_keys, writing_keys};
 use quorate_client::Micros;
-use quorate_core::access::{ACCESS_KEY, ANONYMOUS, AccessRecord, CredentialRecord, Right};
-use quorate_core::hardening::{AdminKey, is_administrative};
 use quorate_core::hash::sha256;
 use quorate_core::key::can_sign;
-use quorate_core::login::{IssuerRecord, LoginRule};
-use quorate_core::nodes::NodeState;
+use quorate_core::system::access::{ACCESS_KEY, ANONYMOUS, AccessRecord, CredentialRecord, Right};
+use quorate_core::system::hardening::{AdminKey, is_administrative};
+use quorate_core::system::login::{IssuerRecord, LoginRule};
+use quorate_core::system::nodes::NodeState;
 
 use crate::output::text;
 

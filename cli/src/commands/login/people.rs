@@ -4,7 +4,7 @@ use std::path::Path;
 
 use quorate_client::ApiKey;
 use quorate_context::login::{Confirmation, TokenLogin, providers};
-use quorate_core::login::Provider;
+use quorate_core::system::login::Provider;
 
 use crate::args::Global;
 use crate::error::CliError;

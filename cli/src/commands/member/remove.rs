@@ -2,7 +2,7 @@
 
 use quorate_client::{Members, NodeId};
 use quorate_cluster::membership::Goal;
-use quorate_core::access::credential_id;
+use quorate_core::system::access::credential_id;
 
 use super::change::{Change, wait_for};
 use crate::error::CliError;

@@ -6,7 +6,7 @@ use oauth2::{
     DeviceAuthorizationUrl, PkceCodeChallenge, PkceCodeVerifier, Scope, StandardDeviceAuthorizationResponse,
     TokenResponse as _,
 };
-use quorate_core::login::{Provider, is_same_issuer};
+use quorate_core::system::login::{Provider, is_same_issuer};
 use serde::Deserialize;
 use zeroize::Zeroizing;
 

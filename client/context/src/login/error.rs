@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use quorate_client::files::FileError;
-use quorate_core::login::{TokenError, UrlError};
+use quorate_core::system::login::{TokenError, UrlError};
 
 use crate::error::ContextError;
 use crate::http::HttpError;

@@ -18,8 +18,8 @@ use std::path::{Path, PathBuf};
 use prost::Message as _;
 use quorate_client::files::{FileError, read_text};
 use quorate_client::{ApiKey, Client, Error, Login, Micros, ReadOptions};
-use quorate_core::login::{PROVIDERS_KEY, Provider, ProvidersRecord, audience_for};
 use quorate_core::name::LedgerName;
+use quorate_core::system::login::{PROVIDERS_KEY, Provider, ProvidersRecord, audience_for};
 use zeroize::Zeroizing;
 
 pub use device::Confirmation;

@@ -8,7 +8,7 @@ use oauth2::{
     EndpointSet, ExtraTokenFields, HttpRequest, HttpResponse, RequestTokenError, StandardRevocableToken,
     StandardTokenResponse, TokenUrl,
 };
-use quorate_core::login::validate_url;
+use quorate_core::system::login::validate_url;
 use reqwest::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};

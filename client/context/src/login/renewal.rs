@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_base::service::Backoff;
 use quorate_client::files::FileError;
 use quorate_client::{Client, ClientBuilder, Error, Micros};
-use quorate_core::login::{Token, audience_for};
+use quorate_core::system::login::{Token, audience_for};
 use tokio::sync::{Notify, watch};
 
 use super::error::LoginError;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use quorate_client::files::{FileError, write_atomically};
 use quorate_client::{ApiKey, Client, Error, Login, Micros};
-use quorate_core::login::Token;
+use quorate_core::system::login::Token;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 

@@ -6,13 +6,13 @@ use std::ops::{Deref, DerefMut};
 use prost::Message as _;
 use quorate_core::checkpoint::Checkpoint;
 use quorate_core::entry::request_id;
-use quorate_core::frozen::{FreezeRecord, FreezeState, frozen_key};
 use quorate_core::hash::Hash;
 use quorate_core::key::{CosignerKey, VerifierKey};
 use quorate_core::name::{ClusterOrigin, LedgerName};
 use quorate_core::note::SignedNote;
 use quorate_core::policy::Policy;
 use quorate_core::state_tree::Query;
+use quorate_core::system::frozen::{FreezeRecord, FreezeState, frozen_key};
 use quorate_model::{ClusterKeys, Ledger, Op, put};
 
 const SEED: u8 = 9;

@@ -1,9 +1,9 @@
 //! Questions about the cluster and single replicas. Each function says how much of its result is verified.
 
-use quorate_core::epochs::{EpochChain, membership_file_name};
 use quorate_core::note::SignedNote;
 use quorate_core::policy::PolicyError;
 use quorate_core::position::Micros;
+use quorate_core::system::epochs::{EpochChain, membership_file_name};
 use quorate_proto::v1;
 use quorate_verifier::{Distrust, MembershipFile, author_from_meta, follow_epoch, restore, restore_request};
 use serde_json::Value;

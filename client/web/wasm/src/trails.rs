@@ -1,8 +1,8 @@
 //! The rules of trails, for `client/web/src/rotation.ts`.
 
 use prost::Message as _;
-use quorate_core::frozen::FreezeRecord;
 use quorate_core::name::LedgerName;
+use quorate_core::system::frozen::FreezeRecord;
 use quorate_core::trail;
 use quorate_verifier::cluster_of;
 use serde_json::Value;

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use prost::Message as _;
-use quorate_core::epochs::{COSIGNERS_KEY, Cosigner, CosignerSet, EpochChain, EpochError, EpochLink};
 use quorate_core::key::CosignerKey;
 use quorate_core::name::ClusterOrigin;
 use quorate_core::policy::{Policy, ReplaceError};
 use quorate_core::position::{Epoch, NodeId};
+use quorate_core::system::epochs::{COSIGNERS_KEY, Cosigner, CosignerSet, EpochChain, EpochError, EpochLink};
 use quorate_model::{ClusterKeys, Ledger, Op, put};
 
 mod approvals;

@@ -7,8 +7,8 @@
 use anyhow::{Context as _, Result, anyhow, ensure};
 use k8s_openapi::api::core::v1::Secret;
 use quorate_admin::hardening::keys_that_cannot_sign;
-use quorate_client::quorate_core::access::{OPERATOR, credential_id};
-use quorate_client::quorate_core::hardening::{AdminKey, HardeningRecord, SystemRecords, SystemView};
+use quorate_client::quorate_core::system::access::{OPERATOR, credential_id};
+use quorate_client::quorate_core::system::hardening::{AdminKey, HardeningRecord, SystemRecords, SystemView};
 use quorate_client::{ApiKey, Client, Micros};
 
 use super::connection::Connection;

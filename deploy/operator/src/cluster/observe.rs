@@ -9,7 +9,7 @@ use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
-use quorate_client::quorate_core::hardening::SystemRecords;
+use quorate_client::quorate_core::system::hardening::SystemRecords;
 use quorate_client::{Client, MemberInfo, Members, Status};
 
 use super::connection::{Connection, address};

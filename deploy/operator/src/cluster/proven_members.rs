@@ -3,9 +3,9 @@
 //! The operator signs what the plan decides. A leader that could invent a member, or call one a learner, would have an honest
 //! member's removal signed.
 
-use quorate_client::quorate_core::epochs::COSIGNERS_KEY;
-use quorate_client::quorate_core::hardening::SystemRecords;
-use quorate_client::quorate_core::nodes::NodeRecord;
+use quorate_client::quorate_core::system::epochs::COSIGNERS_KEY;
+use quorate_client::quorate_core::system::hardening::SystemRecords;
+use quorate_client::quorate_core::system::nodes::NodeRecord;
 use quorate_client::{InvitationInfo, MemberInfo, Members};
 
 /// Keeps only what cannot be proven: who leads and votes, and the progress of replication. `now` is in microseconds.
@@ -36,7 +36,9 @@ mod tests {
     use quorate_client::NodeId;
     use quorate_client::quorate_core::key::CosignerKey;
     use quorate_client::quorate_core::name::ClusterOrigin;
-    use quorate_client::quorate_core::nodes::{InvitationRecord, NodeState, invitation_key, node_key};
+    use quorate_client::quorate_core::system::nodes::{
+        InvitationRecord, NodeState, invitation_key, node_key,
+    };
 
     use super::*;
 

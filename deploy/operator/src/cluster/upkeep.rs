@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result, ensure};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
 use kube::ResourceExt as _;
 use quorate_client::NodeId;
-use quorate_client::quorate_core::access::credential_id;
+use quorate_client::quorate_core::system::access::credential_id;
 use serde_json::{Value, json};
 
 use super::connection::{Connection, address};

@@ -7,7 +7,7 @@ use std::{sync::Mutex, time::Duration};
 
 use bytes::Bytes;
 use quorate_base::time::expiry::Validity;
-use quorate_core::{login::TokenId, position::Micros};
+use quorate_core::{position::Micros, system::login::TokenId};
 use quorate_runtime::sync::lock;
 use rustls_pki_types::{CertificateDer, UnixTime};
 use webpki::{ALL_VERIFICATION_ALGS, EndEntityCert, KeyUsage, anchor_from_trusted_cert};
@@ -89,7 +89,7 @@ impl ClientChain {
         &self.public_key
     }
 
-    /// The [names](quorate_core::login::CERTIFICATE_NAMES) in the certificate. They mean nothing until it is verified.
+    /// The [names](quorate_core::system::login::CERTIFICATE_NAMES) in the certificate. They mean nothing until it is verified.
     #[must_use]
     pub fn names(&self) -> &[(&'static str, String)] {
         &self.names

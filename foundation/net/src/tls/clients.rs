@@ -1,7 +1,7 @@
 //! Verifies the certificates that clients show.
 //!
 //! Contract: a client may show any certificate, and the handshake proves that it has the secret of the key in it. `_system` says
-//! whose key it is ([`quorate_core::access`]), so self-signed certificates are as good (RFC 8705 §2.2). Names, issuer and dates count
+//! whose key it is ([`quorate_core::system::access`]), so self-signed certificates are as good (RFC 8705 §2.2). Names, issuer and dates count
 //! only for a key that is not registered ([`ClientChain`]). A certificate with a `quorate:` name is the exception: it claims
 //! to be issued by the cluster's authority, and the handshake fails if it is not, or has expired.
 //!
@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use quorate_base::verify_handshake_signatures;
-use quorate_core::{access::credential_id, hash::Hash, name::ClusterId, position::NodeId};
+use quorate_core::{hash::Hash, name::ClusterId, position::NodeId, system::access::credential_id};
 use rustls::{
     DistinguishedName, Error, RootCertStore,
     crypto::{CryptoProvider, WebPkiSupportedAlgorithms},

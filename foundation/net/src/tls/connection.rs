@@ -40,7 +40,7 @@ pub struct ConnectionInfo {
     pub peer: Option<NodeId>,
     /// Whether a client proved by its certificate that it is an operator of the cluster.
     pub operator: bool,
-    /// The [id](quorate_core::access::credential_id) of the public key whose secret a client proved to have.
+    /// The [id](quorate_core::system::access::credential_id) of the public key whose secret a client proved to have.
     pub credential: Option<Hash>,
     /// The client's certificate, unless it is self-issued. It is not verified yet.
     pub chain: Option<Arc<ClientChain>>,

@@ -2,15 +2,19 @@
 
 use prost::{Message, bytes::Bytes};
 use quorate_core::{
-    access::{ACCESS_KEY, AccessRecord, Grant, Role},
     authorship::{BatchSignature, SignedMeta, request_digest, writes_subject},
     batch::{self, BatchTree},
     block::BlockKey,
-    hardening::{HARDENING_KEY, HardeningError, HardeningRecord},
-    login::{Attestation, ClaimPattern, IssuerRecord, LoginRecord, LoginRule, LoginStatement, issuer_key},
     mark::{Mark, Stamp},
     name::LedgerName,
     position::NodeId,
+    system::{
+        access::{ACCESS_KEY, AccessRecord, Grant, Role},
+        hardening::{HARDENING_KEY, HardeningError, HardeningRecord},
+        login::{
+            Attestation, ClaimPattern, IssuerRecord, LoginRecord, LoginRule, LoginStatement, issuer_key,
+        },
+    },
 };
 use quorate_ledger::{
     access::Denial,

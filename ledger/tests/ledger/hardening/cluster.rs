@@ -5,19 +5,21 @@ use std::{cell::Cell, convert::Infallible};
 use ed25519_dalek::{Signer as _, SigningKey};
 use prost::{Message, bytes::Bytes};
 use quorate_core::{
-    access::{
-        CredentialRecord, Grant, PrincipalRecord, RevocationRecord, Role, credential_id, credential_key,
-        principal_key, revocation_key,
-    },
     authorship::AuthorKey,
-    hardening::{
-        ADMIN_SIGNATURE_KEY, AdminKey, AdminSignature, HARDENING_KEY, HardeningRecord, SystemRecords,
-        records_subject,
-    },
     hash::Hash,
     name::{LedgerName, Origin},
     position::Micros,
     receipt::TransactionMeta,
+    system::{
+        access::{
+            CredentialRecord, Grant, PrincipalRecord, RevocationRecord, Role, credential_id, credential_key,
+            principal_key, revocation_key,
+        },
+        hardening::{
+            ADMIN_SIGNATURE_KEY, AdminKey, AdminSignature, HARDENING_KEY, HardeningRecord, SystemRecords,
+            records_subject,
+        },
+    },
 };
 use quorate_ledger::{
     block::{Request, Write},

@@ -1,7 +1,7 @@
 //! Hardening a cluster, and changing its keys.
 
 use prost::Message as _;
-use quorate_core::hardening::{
+use quorate_core::system::hardening::{
     HARDENING_KEY, HardeningError, HardeningRecord, SystemRecords, SystemTransaction,
 };
 use quorate_core::{

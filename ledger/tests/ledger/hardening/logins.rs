@@ -1,9 +1,11 @@
 //! With signed writes, a login needs the attestations of a majority, and gives the leader no second name for a signed request.
 
 use quorate_core::{
-    hardening::HardeningError,
-    login::{Attestation, IssuerRecord, LoginMeta, LoginRecord, attestations_needed},
     position::NodeId,
+    system::{
+        hardening::HardeningError,
+        login::{Attestation, IssuerRecord, LoginMeta, LoginRecord, attestations_needed},
+    },
 };
 use quorate_ledger::{
     access::{BadCredential, Denial},

@@ -1,8 +1,8 @@
 //! Membership changes: an administrator decides each, and the leader only completes it.
 
 use quorate_core::{
-    hardening::{HARDENING_KEY, InvitationKey},
     position::{Micros, NodeId},
+    system::hardening::{HARDENING_KEY, InvitationKey},
 };
 use quorate_ledger::{
     block::Write,

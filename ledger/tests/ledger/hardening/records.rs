@@ -2,11 +2,13 @@
 
 use prost::Message as _;
 use quorate_core::{
-    access::{ACCESS_KEY, AccessRecord, CredentialRecord, Grant, Role},
-    frozen::{FreezeRecord, FreezeState, frozen_key},
-    hardening::{ADMIN_SIGNATURE_KEY, AdminSignature},
-    login::{IssuerRecord, LoginRecord, PROVIDERS_KEY, issuer_key},
     name::{ClusterId, ClusterOrigin, LedgerName},
+    system::{
+        access::{ACCESS_KEY, AccessRecord, CredentialRecord, Grant, Role},
+        frozen::{FreezeRecord, FreezeState, frozen_key},
+        hardening::{ADMIN_SIGNATURE_KEY, AdminSignature},
+        login::{IssuerRecord, LoginRecord, PROVIDERS_KEY, issuer_key},
+    },
 };
 use quorate_ledger::{
     block::Write,

@@ -1,9 +1,9 @@
 //! What a builder can write, and what a leader can write without a signature.
 
 use quorate_core::{
-    access::{ACCESS_KEY, AccessRecord, CredentialRecord, Grant, Role},
     entry::MAX_KEY_LEN,
     seal::{AMENDMENT, seal_key},
+    system::access::{ACCESS_KEY, AccessRecord, CredentialRecord, Grant, Role},
 };
 use quorate_ledger::{
     block::{Condition, Request, Write},

@@ -4,12 +4,14 @@ use prost::{Message as _, bytes::Bytes};
 use quorate_core::{
     authorship::{BatchSignature, SignatureError, SignedMeta},
     entry::{Leaf, Operation, TransactionLeaf},
-    hardening::{AdminMeta, HardeningError},
-    login::LoginMeta,
     mark::{Mark, Stamp},
     name::LedgerName,
     position::Micros,
     seal::SealError,
+    system::{
+        hardening::{AdminMeta, HardeningError},
+        login::LoginMeta,
+    },
 };
 use quorate_ledger::{
     access::Denial,

@@ -1,10 +1,12 @@
 //! Credentials that are declared unsigned, and `anonymous`: they write, but confer no trust.
 
 use quorate_core::{
-    access::{ACCESS_KEY, AccessRecord},
     authorship::{SignatureError, SignedMeta},
-    hardening::{HARDENING_KEY, HardeningError, HardeningRecord},
     mark::{Mark, Stamp},
+    system::{
+        access::{ACCESS_KEY, AccessRecord},
+        hardening::{HARDENING_KEY, HardeningError, HardeningRecord},
+    },
 };
 use quorate_ledger::block::{Request, Write};
 

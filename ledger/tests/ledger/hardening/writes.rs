@@ -2,10 +2,12 @@
 
 use prost::Message as _;
 use quorate_core::{
-    access::{CredentialRecord, ed25519_key},
-    hardening::{AdminMeta, AdminSignature},
     name::{LedgerName, Origin},
     receipt::TransactionMeta,
+    system::{
+        access::{CredentialRecord, ed25519_key},
+        hardening::{AdminMeta, AdminSignature},
+    },
 };
 use quorate_ledger::{
     block::{Condition, Request, Write},

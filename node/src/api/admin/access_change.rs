@@ -5,12 +5,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use prost::Message as _;
 use quorate_core::{
-    dropped::{ExpiryRecord, expired_key},
-    hardening::{ADMIN_SIGNATURE_KEY, HardeningError, SystemView},
     name::{ClusterId, LedgerName},
     position::Revision,
     precondition::Precondition,
-    restore::{RESTORE_KEY, RestoreRecord},
+    system::{
+        dropped::{ExpiryRecord, expired_key},
+        hardening::{ADMIN_SIGNATURE_KEY, HardeningError, SystemView},
+        restore::{RESTORE_KEY, RestoreRecord},
+    },
 };
 use quorate_ledger::{
     block::{Put, Write},

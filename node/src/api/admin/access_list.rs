@@ -1,7 +1,7 @@
 //! `ListAccess`: the access control configuration in its wire format.
 
 use bytes::Bytes;
-use quorate_core::{login::LoginRecord, position::Revision};
+use quorate_core::{position::Revision, system::login::LoginRecord};
 use quorate_proto::{convert, v1};
 
 use crate::api::{errors::Problem, interface::Api};

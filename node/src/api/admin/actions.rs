@@ -8,11 +8,13 @@ use std::future::Future;
 
 use prost::Message as _;
 use quorate_core::{
-    access::{OPERATOR, credential_id, validate_principal},
-    dropped::is_location,
-    hardening::{AdminKey, HardeningRecord},
     hash::Hash,
     name::LedgerName,
+    system::{
+        access::{OPERATOR, credential_id, validate_principal},
+        dropped::is_location,
+        hardening::{AdminKey, HardeningRecord},
+    },
 };
 use quorate_proto::{convert, v1};
 use serde_json::{Value, json};

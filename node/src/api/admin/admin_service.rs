@@ -3,11 +3,13 @@
 
 use bytes::Bytes;
 use quorate_core::{
-    dropped::{MAX_LOCATION, is_location},
-    hardening::HardeningError,
     hash::Hash,
     name::LedgerName,
     position::{Epoch, NodeId, TreeSize},
+    system::{
+        dropped::{MAX_LOCATION, is_location},
+        hardening::HardeningError,
+    },
 };
 use quorate_ledger::{registry::SECRET_LEN, system::FreezeState};
 use quorate_proto::v1::{self, admin_server::Admin};

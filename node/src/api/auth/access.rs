@@ -21,9 +21,11 @@ use futures::{
     stream::{BoxStream, Stream, StreamExt as _},
 };
 use quorate_core::{
-    access::{ANONYMOUS, OPERATOR, Right},
-    login::PROVIDERS_KEY,
     name::LedgerName,
+    system::{
+        access::{ANONYMOUS, OPERATOR, Right},
+        login::PROVIDERS_KEY,
+    },
 };
 use quorate_proto::convert;
 use tonic::{Code, Status};

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use prost::Message as _;
-use quorate_core::{
+use quorate_core::system::{
     access::OPERATOR,
     hardening::{AdminSignature, HardeningError},
 };

@@ -7,8 +7,10 @@ use bytes::Bytes;
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use prost::Message as _;
 use quorate_core::{
-    login::{Attestation, LoginRecord, LoginStatement, MAX_LOGIN, Token, TokenId, attestations_needed},
     position::Micros,
+    system::login::{
+        Attestation, LoginRecord, LoginStatement, MAX_LOGIN, Token, TokenId, attestations_needed,
+    },
 };
 use quorate_proto::peer::v1 as pb;
 

@@ -6,13 +6,15 @@
 use std::{iter, net::IpAddr, sync::Arc};
 
 use quorate_core::{
-    access::{ANONYMOUS, Grant, LEDGER_PREFIX, OPERATOR, Right},
-    dropped::DROPPED_PREFIX,
-    hardening::AdminSignature,
     hash::Hash,
-    login::{IssuerRecord, PROVIDERS_KEY, TokenId},
     name::LedgerName,
-    restore::RESTORE_KEY,
+    system::{
+        access::{ANONYMOUS, Grant, LEDGER_PREFIX, OPERATOR, Right},
+        dropped::DROPPED_PREFIX,
+        hardening::AdminSignature,
+        login::{IssuerRecord, PROVIDERS_KEY, TokenId},
+        restore::RESTORE_KEY,
+    },
 };
 use quorate_ledger::access::Access;
 use tonic::Status;

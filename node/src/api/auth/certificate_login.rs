@@ -3,7 +3,7 @@
 //! Replicas never see the certificate, so they need a login to know whose key signed a write. The leader records one before the
 //! first write, and again before it ends. The client takes no part in that.
 
-use quorate_core::{login::LoginRecord, position::Micros};
+use quorate_core::{position::Micros, system::login::LoginRecord};
 
 use super::{attestation::Proof, caller::Caller, identity::login_by_certificate};
 use crate::{

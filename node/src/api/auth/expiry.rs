@@ -8,9 +8,9 @@ use quorate_base::time::{
     rfc3339_secs,
 };
 use quorate_core::{
-    access::{CredentialRecord, credential_key},
     hash::Hash,
     position::Micros,
+    system::access::{CredentialRecord, credential_key},
 };
 use tonic::{Response, metadata::MetadataMap};
 

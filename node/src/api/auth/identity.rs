@@ -9,11 +9,13 @@ use std::{
 
 use bytes::Bytes;
 use quorate_core::{
-    access::OPERATOR,
     hash::Hash,
-    login::{LoginRecord, MAX_LOGIN},
     name::ClusterId,
     position::Micros,
+    system::{
+        access::OPERATOR,
+        login::{LoginRecord, MAX_LOGIN},
+    },
 };
 use quorate_ledger::{
     access::{Access, BadCredential},

@@ -1,10 +1,12 @@
 //! Logging in with a token of an identity provider: the [token](super::token) buys a login for the key that the caller shows.
 
 use quorate_core::{
-    access::credential_id,
     hash::Hash,
-    login::{LoginRecord, MAX_LOGIN, MAX_TOKEN_LIFE, Token},
     position::Micros,
+    system::{
+        access::credential_id,
+        login::{LoginRecord, MAX_LOGIN, MAX_TOKEN_LIFE, Token},
+    },
 };
 use quorate_proto::v1;
 use serde_json::json;

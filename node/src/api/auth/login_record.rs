@@ -5,10 +5,12 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use prost::Message as _;
 use quorate_core::{
-    hardening::HardeningError,
-    login::{LoginRecord, TokenId, issuer_key},
     position::{NodeId, Revision},
     precondition::Precondition,
+    system::{
+        hardening::HardeningError,
+        login::{LoginRecord, TokenId, issuer_key},
+    },
 };
 use quorate_ledger::{
     access::Denial,
@@ -22,7 +24,7 @@ use crate::{
         writes::salts::draw,
     },
     consensus::Role,
-    sequencer::{SubmitError, documents},
+    sequencer::{SubmitError, system_records},
     store::state::ReadView,
 };
 
@@ -48,7 +50,7 @@ impl Api {
         let issuer_revision = view.system_revision(&issuer_key(&login.issuer))?.map_or(0, Revision::get);
         // An administrator who removes the rule at this moment would not see this login, and so not revoke it.
         let issuer_is_unchanged = Precondition::at_revision(issuer_key(&login.issuer), issuer_revision);
-        let request = documents::request(
+        let request = system_records::request(
             Bytes::copy_from_slice(&draw()?),
             vec![(id.key(), login.encode_to_vec())],
             vec![Precondition::at_revision(id.key(), revision), issuer_is_unchanged],

@@ -2,12 +2,14 @@
 
 use bytes::Bytes;
 use quorate_core::{
-    access::{Grant, Right},
-    epochs::COSIGNERS_KEY,
     mark::Authority,
     name::LedgerName,
-    restore::RESTORE_KEY,
     seal,
+    system::{
+        access::{Grant, Right},
+        epochs::COSIGNERS_KEY,
+        restore::RESTORE_KEY,
+    },
 };
 use quorate_ledger::{access::Access, marks};
 use quorate_proto::v1::{self, write::Write};

@@ -8,9 +8,11 @@ use std::fmt::Display;
 
 use bytes::Bytes;
 use quorate_core::{
-    access::credential_id,
     hash::Hash,
-    login::{IssuerRecord, LoginRecord, MAX_LOGIN, Token, TokenError, is_same_issuer},
+    system::{
+        access::credential_id,
+        login::{IssuerRecord, LoginRecord, MAX_LOGIN, Token, TokenError, is_same_issuer},
+    },
 };
 
 use crate::{

@@ -19,7 +19,7 @@ use hyper::{
     HeaderMap, Request, Response,
     body::{Body as HttpBody, Frame},
 };
-use quorate_core::access::ANONYMOUS;
+use quorate_core::system::access::ANONYMOUS;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     task::JoinSet,

@@ -4,7 +4,7 @@
 //! committed already is never told that a quota is used up. The cluster's own ledgers and erases are free, so no quota keeps
 //! anybody from logging in, verifying, running the cluster or destroying a value.
 
-use quorate_core::{access::ANONYMOUS, entry::request_id, name::LedgerName};
+use quorate_core::{entry::request_id, name::LedgerName, system::access::ANONYMOUS};
 use quorate_ledger::block::Request;
 
 use super::accounts::{Cost, Reserved};

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
 use prost::Message;
 use quorate_core::{
-    access::ANONYMOUS,
     answer::TransactionProof,
     position::{LogIndex, TreeSize},
+    system::access::ANONYMOUS,
 };
 use quorate_proto::{
     convert::{self, EntryParts},

@@ -4,9 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use quorate_core::{
-    access::ANONYMOUS,
     name::LedgerName,
     position::TreeSize,
+    system::access::ANONYMOUS,
     tree::tile::{TileKind, TilePath},
 };
 

@@ -4,9 +4,9 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use quorate_core::{
-    features::KNOWS_SIGNED_WRITES,
     name::LedgerName,
     position::{Micros, NodeId, TreeSize},
+    system::features::KNOWS_SIGNED_WRITES,
 };
 use quorate_proto::v1;
 

@@ -8,7 +8,9 @@
 use std::{future::Future, path::PathBuf, sync::Arc};
 
 use bytes::Bytes;
-use quorate_core::{features::KNOWS_SIGNED_WRITES, name::LedgerName, position::NodeId, tree::tile::TileKind};
+use quorate_core::{
+    name::LedgerName, position::NodeId, system::features::KNOWS_SIGNED_WRITES, tree::tile::TileKind,
+};
 use quorate_proto::v1::{
     self,
     ledger_server::{Ledger, LedgerServer},

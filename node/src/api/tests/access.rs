@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
 
 use futures::{StreamExt, stream};
 use prost::Message;
-use quorate_core::access::{ANONYMOUS, Grant, Role};
+use quorate_core::system::access::{ANONYMOUS, Grant, Role};
 use quorate_proto::{
     codec::SizedCodec,
     convert::detail,

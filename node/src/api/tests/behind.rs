@@ -4,7 +4,7 @@
 use std::{sync::atomic::Ordering, time::Duration};
 
 use futures::StreamExt as _;
-use quorate_core::access::{ANONYMOUS, CredentialRecord, Grant, Role, credential_key};
+use quorate_core::system::access::{ANONYMOUS, CredentialRecord, Grant, Role, credential_key};
 use quorate_proto::v1::{self, ledger_server::Ledger as _};
 use tonic::{Code, Request};
 

@@ -6,10 +6,10 @@ use bytes::Bytes;
 use hyper_util::rt::TokioIo;
 use prost::Message;
 use quorate_core::{
-    access::{
+    position::NodeId,
+    system::access::{
         ACCESS_KEY, AccessRecord, CredentialRecord, Grant, PrincipalRecord, credential_key, principal_key,
     },
-    position::NodeId,
 };
 use quorate_ledger::{
     block::{Put, Request, Write},

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
-use quorate_core::access::{Grant, Role};
+use quorate_core::system::access::{Grant, Role};
 use quorate_proto::{
     convert::detail,
     v1::{self, ledger_client::LedgerClient},

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message;
-use quorate_core::{
+use quorate_core::system::{
     access::credential_id,
     login::{LoginRecord, Token, audience_for},
 };

@@ -4,8 +4,8 @@ use std::sync::atomic::Ordering;
 
 use prost::Message as _;
 use quorate_core::{
-    access::{ANONYMOUS, Grant, OPERATOR, Role},
     mark::{Mark, Stamp},
+    system::access::{ANONYMOUS, Grant, OPERATOR, Role},
 };
 use quorate_proto::{
     convert,

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use quorate_core::{
-    access::{Grant, Role},
     name::LedgerName,
+    system::access::{Grant, Role},
 };
 use quorate_ledger::block::Write;
 use quorate_proto::v1::{self, ledger_server::Ledger as _};

@@ -21,7 +21,7 @@ use quorate_core::{
     note::SignedNote,
     policy::Policy,
     position::{BlockHeight, Micros, NodeId, TreeSize},
-    possession::NodeStatement,
+    system::possession::NodeStatement,
 };
 use quorate_ledger::{
     apply::apply,

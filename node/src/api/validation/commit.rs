@@ -2,14 +2,13 @@
 
 use bytes::Bytes;
 use quorate_core::{
-    access::AUDIT_LOGIN_PREFIX,
     authorship::BatchSignature,
     batch,
     entry::MAX_OPS,
-    login::LOGIN_PREFIX,
     name::LedgerName,
     position::{LogIndex, TreeSize},
     precondition::Precondition,
+    system::{access::AUDIT_LOGIN_PREFIX, login::LOGIN_PREFIX},
 };
 use quorate_ledger::block::{self, MAX_ATTRIBUTES, MAX_PRECONDITIONS};
 use quorate_proto::v1;

@@ -4,11 +4,13 @@
 use bytes::Bytes;
 use prost::Message as _;
 use quorate_core::{
-    access::{credential_id, ed25519_key},
     authorship::{BatchSignature, SignedMeta},
-    hardening::AdminSignature,
     name::LedgerName,
     precondition::Precondition,
+    system::{
+        access::{credential_id, ed25519_key},
+        hardening::AdminSignature,
+    },
 };
 use quorate_ledger::{block, credentials, hardening, signatures, signed_writes};
 

@@ -30,7 +30,7 @@ use crate::{
         log::proofs::{self, Prover, Shown, misplaced},
         validation::CheckedCreate,
     },
-    sequencer::documents,
+    sequencer::system_records,
     store::state::{Freeze, StoredContent},
 };
 
@@ -141,7 +141,7 @@ impl Api {
     }
 
     fn record_of(&self, name: &LedgerName) -> LedgerRecord {
-        documents::ledger_record(&self.parts().node, name, self.backend().log_vkey(name))
+        system_records::ledger_record(&self.parts().node, name, self.backend().log_vkey(name))
     }
 }
 

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use quorate_core::{
-    access::ANONYMOUS, answer::Meta, entry::request_id, name::LedgerName, position::LogIndex,
+    answer::Meta, entry::request_id, name::LedgerName, position::LogIndex, system::access::ANONYMOUS,
 };
 use quorate_ledger::{
     block::Request,

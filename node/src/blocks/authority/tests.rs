@@ -4,12 +4,12 @@ use std::path::Path;
 
 use bytes::Bytes;
 use quorate_core::{
-    access::{Grant, PrincipalRecord, Right, Role},
     block::BlockKey,
     entry::MAX_OPS,
     hash::Hash,
     name::ClusterId,
     position::{BlockHeight, Term},
+    system::access::{Grant, PrincipalRecord, Right, Role},
 };
 use quorate_ledger::{
     apply::apply,
@@ -26,7 +26,7 @@ use crate::{
         provision::{NodePlan, Plan, provision},
     },
     consensus::{Member, encode_membership},
-    sequencer::documents,
+    sequencer::system_records,
     store::{
         log::{Identity, LogConfig},
         state::{StateOptions, Successor, testing},
@@ -133,7 +133,8 @@ impl Follower {
 
     fn block(&self, records: Vec<(Vec<u8>, Vec<u8>)>) -> Block {
         let request =
-            documents::request(Bytes::from_static(b"test"), records, Vec::new(), &self.node.clock).unwrap();
+            system_records::request(Bytes::from_static(b"test"), records, Vec::new(), &self.node.clock)
+                .unwrap();
         Block { time: self.node.clock.now().get(), requests: vec![request], genesis: None }
     }
 

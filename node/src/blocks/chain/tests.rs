@@ -4,7 +4,7 @@ use quorate_core::{
     block::BlockKey,
     evidence::{Culprit, Evidence, EvidenceKind, Keys, Verdict},
     key::CosignerKey,
-    possession::Possession,
+    system::possession::Possession,
 };
 use quorate_ledger::view::Settings;
 use tower::BoxError;

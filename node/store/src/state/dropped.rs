@@ -6,7 +6,7 @@
 
 use std::sync::{Arc, Weak};
 
-use quorate_core::dropped::{DropRecord, DroppedLedger, dropped_key};
+use quorate_core::system::dropped::{DropRecord, DroppedLedger, dropped_key};
 use quorate_ledger::{
     state_tree::StateTrees,
     view::{LedgerHead, LedgerId},
@@ -14,11 +14,10 @@ use quorate_ledger::{
 
 use super::{
     database::Batch,
-    documents,
     ledger::{LedgerView, Rows},
     meta,
     options::Table,
-    rows,
+    rows, system_records,
     tiles::Edge,
     view::ReadView,
 };
@@ -52,7 +51,7 @@ pub(super) fn load(
     head: &Arc<LedgerHead>,
 ) -> Result<Option<LedgerView>, StoreFault> {
     let Some(system) = system else { return Ok(None) };
-    let Some(record) = documents::newest::<DropRecord>(system, &dropped_key(&head.name))? else {
+    let Some(record) = system_records::newest::<DropRecord>(system, &dropped_key(&head.name))? else {
         return Ok(None);
     };
     let damaged =
@@ -69,7 +68,7 @@ pub(super) fn load(
 pub(super) fn import(view: &mut ReadView, state_trees: &mut StateTrees) -> Result<(), StoreFault> {
     let Some(system) = view.system().cloned() else { return Ok(()) };
     let mut batch = system.database.batch(0);
-    for (name, dropped) in documents::dropped(view)? {
+    for (name, dropped) in system_records::dropped(view)? {
         if view.ledger(&name).is_some() {
             continue;
         }

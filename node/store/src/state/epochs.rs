@@ -18,7 +18,7 @@ use quorate_ledger::{
     view::LedgerId,
 };
 
-use super::{documents::document, ledger::LedgerView, options::Table, rows, view::ReadView};
+use super::{ledger::LedgerView, options::Table, rows, system_records::document, view::ReadView};
 use crate::faults::StoreFault;
 
 /// The beginning of an epoch.

@@ -11,10 +11,10 @@
 use std::sync::{Arc, Weak};
 
 use quorate_core::{
-    dropped::DroppedLedger,
     entry::{CommitLeaf, Leaf, TransactionLeaf},
     hash::Hash,
     position::{LogIndex, TreeSize},
+    system::dropped::DroppedLedger,
 };
 use quorate_ledger::{
     state_tree::StateTreeSnapshot,

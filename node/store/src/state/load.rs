@@ -23,11 +23,11 @@ use quorate_ledger::{
 
 use super::{
     database::{Database, Scan},
-    documents, dropped,
+    dropped,
     ledger::{LedgerView, Rows},
     meta::{self, AppliedRow},
     options::{StateOptions, Table},
-    rows,
+    rows, system_records,
     tiles::{Edge, TileCache},
     usage,
     view::ReadView,
@@ -80,13 +80,13 @@ pub(super) fn load_into(
         ledgers,
     };
     usage::check(&view.database)?;
-    documents::check(&view)?;
-    view.cluster.registry = Arc::new(documents::registry(&view)?);
-    view.cluster.frozen = Arc::new(documents::frozen(&view)?);
-    view.cluster.dropped = Arc::new(documents::dropped(&view)?);
-    view.cluster.access = documents::access(&view)?;
-    view.cluster.restore = documents::restore(&view)?.map(Arc::new);
-    view.cluster.features = documents::features(&view)?;
+    system_records::check(&view)?;
+    view.cluster.registry = Arc::new(system_records::registry(&view)?);
+    view.cluster.frozen = Arc::new(system_records::frozen(&view)?);
+    view.cluster.dropped = Arc::new(system_records::dropped(&view)?);
+    view.cluster.access = system_records::access(&view)?;
+    view.cluster.restore = system_records::restore(&view)?.map(Arc::new);
+    view.cluster.features = system_records::features(&view)?;
     Ok(view)
 }
 

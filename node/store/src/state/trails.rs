@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use quorate_core::{
     entry::Operation,
-    frozen::{FreezeRecord, frozen_key},
     name::LedgerName,
     position::{LogIndex, Revision},
+    system::frozen::{FreezeRecord, frozen_key},
     trail::{self, StandIn},
 };
 use quorate_ledger::{
@@ -23,8 +23,9 @@ use super::{
     batch::{self, ErasedParts},
     contents::StoredContent,
     database::Batch,
-    documents, erased,
+    erased,
     ledger::LedgerView,
+    system_records,
     view::ReadView,
 };
 use crate::faults::StoreFault;
@@ -42,7 +43,7 @@ impl ReadView {
         let key = frozen_key(ledger);
         for revision in (1..).map(Revision::new) {
             let Some(write) = system.write(&key, revision)? else { break };
-            if documents::document::<FreezeRecord>(system, &write, &key)?.is_rotation() {
+            if system_records::document::<FreezeRecord>(system, &write, &key)?.is_rotation() {
                 return Ok(Some(write.index()));
             }
         }

@@ -7,8 +7,8 @@ use quorate_base::time::expiry::{Successors, Validity};
 use quorate_base::time::{clock, rfc3339_secs};
 use quorate_client::{Access, Client, Credential, CredentialKind, Hash, Micros, ReadOptions};
 use quorate_config::check::Finding;
-use quorate_core::access::credential_key;
 use quorate_core::name::LedgerName;
+use quorate_core::system::access::credential_key;
 use quorate_net::tls::first_to_expire;
 use tokio::time::{Instant, timeout_at};
 

@@ -1,7 +1,7 @@
 //! Finds grants of the role `builder` that restrict nothing, because another role allows more.
 
 use quorate_client::{Access, Grant};
-use quorate_core::access::{ANONYMOUS, Right, Role};
+use quorate_core::system::access::{ANONYMOUS, Right, Role};
 
 use super::grants::grants_of;
 

@@ -1,8 +1,8 @@
 //! Reads the certificates that an administrator registers or trusts, and refuses those that could never be used.
 
 use quorate_client::{Bytes, Hash, Micros};
-use quorate_core::access::credential_id;
 use quorate_core::name::{ClusterId, ClusterOrigin};
+use quorate_core::system::access::credential_id;
 use quorate_core::text::restore;
 use rustls_pki_types::CertificateDer;
 use x509_parser::extensions::GeneralName;

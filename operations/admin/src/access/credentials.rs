@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_client::{Access, AccessChange, Bytes, Credential};
-use quorate_core::access::credential_id;
+use quorate_core::system::access::credential_id;
 
 /// A credential for a public key (DER SubjectPublicKeyInfo). It does not expire, and is not a signing key.
 pub fn credential(principal: &str, public_key: Vec<u8>) -> Credential {

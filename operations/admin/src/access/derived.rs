@@ -4,7 +4,7 @@
 //! access to the control ledger that the role needs.
 
 use quorate_client::{Bytes, Grant};
-use quorate_core::access::Role;
+use quorate_core::system::access::Role;
 use quorate_keys::registry::TRAIL_ERASED;
 use quorate_trail::names;
 

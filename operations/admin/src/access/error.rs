@@ -43,7 +43,7 @@ pub enum AccessError {
     )]
     WiderRule { issuer: String, principal: String, claims: String },
     #[error(transparent)]
-    KeySet(#[from] quorate_core::login::KeySetError),
+    KeySet(#[from] quorate_core::system::login::KeySetError),
     #[error("the record {key} of the audit trail cannot be read: {source}")]
     Record { key: String, source: serde_json::Error },
     #[error("a revision of the system record {0} cannot be read")]

@@ -1,7 +1,7 @@
 //! Grants roles, and revokes roles and keys.
 
 use quorate_client::{Access, AccessChange, Bytes, Client, Credential, Grant, Hash, Principal};
-use quorate_core::access::{ANONYMOUS, Right, Role};
+use quorate_core::system::access::{ANONYMOUS, Right, Role};
 
 use super::credentials::{all_keys, credential, without_keys};
 use super::derived::{is_within, remaining};

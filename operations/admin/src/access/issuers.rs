@@ -2,7 +2,7 @@
 //! principals.
 
 use quorate_client::{Access, AccessChange, Bytes, Client, Error, Issuer, LoginRule};
-use quorate_core::login::validate_key_set;
+use quorate_core::system::login::validate_key_set;
 
 use super::credentials::without_keys;
 use super::error::AccessError;

@@ -4,9 +4,9 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use quorate_client::{Access, Client, Error, Issuer, Outcome};
-use quorate_core::access::{ACCESS_KEY, AccessRecord};
-use quorate_core::epochs::{COSIGNERS_KEY, CosignerSet};
-use quorate_core::hardening::SystemRecords;
+use quorate_core::system::access::{ACCESS_KEY, AccessRecord};
+use quorate_core::system::epochs::{COSIGNERS_KEY, CosignerSet};
+use quorate_core::system::hardening::SystemRecords;
 use quorate_proto::convert::list_access;
 
 use super::error::AccessError;

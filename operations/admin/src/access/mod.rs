@@ -4,6 +4,7 @@
 //! it is decided again ([`change`]). So a change whose answer was lost is found done, and not done twice.
 //! Functions that make a change return the resulting [`Access`](quorate_client::Access).
 
+pub mod audit_log;
 mod builders;
 mod certificate;
 mod client_secret;
@@ -18,7 +19,6 @@ mod mode;
 mod registered;
 mod retry;
 mod rules;
-pub mod trail;
 mod trails;
 
 pub use builders::overriding_grant;

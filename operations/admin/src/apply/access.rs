@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_client::{Access, AccessChange, Credential, Grant, Issuer, LoginRule, Principal};
-use quorate_core::access::{Role, credential_id};
+use quorate_core::system::access::{Role, credential_id};
 
 use super::change::{Action, Change};
 use super::declaration::Declaration;

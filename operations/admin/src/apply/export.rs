@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures::{StreamExt as _, stream};
 use pem::{EncodeConfig, LineEnding, Pem};
 use quorate_client::{Client, Grant, Issuer, LedgerInfo, LoginRule};
-use quorate_core::login::validate_key_set;
+use quorate_core::system::login::validate_key_set;
 use quorate_sigstore::{Log, RuleDefinition};
 use quorate_trail::names;
 

@@ -6,10 +6,10 @@
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_client::{Access, Client, Issuer, ReadOptions};
-use quorate_core::access::principal_key;
-use quorate_core::hardening::{RecordWrite, SystemRecords};
-use quorate_core::login::issuer_key;
 use quorate_core::name::LedgerName;
+use quorate_core::system::access::principal_key;
+use quorate_core::system::hardening::{RecordWrite, SystemRecords};
+use quorate_core::system::login::issuer_key;
 use quorate_sigstore::{RuleDefinition, Signers};
 
 use super::access::AccessPlan;

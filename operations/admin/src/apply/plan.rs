@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use futures::{StreamExt as _, stream};
 use quorate_client::{Access, AccessChange, Client, LedgerInfo};
 use quorate_config::nearest;
-use quorate_core::access::FIRST_CLIENT;
-use quorate_core::hardening::SystemRecords;
-use quorate_core::login::issuer_key;
+use quorate_core::system::access::FIRST_CLIENT;
+use quorate_core::system::hardening::SystemRecords;
+use quorate_core::system::login::issuer_key;
 use quorate_sigstore::{Log, Signers};
 use quorate_trail::names;
 

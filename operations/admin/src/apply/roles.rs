@@ -1,8 +1,8 @@
 //! The difference between the declared roles of a principal and those that it has. Pure.
 
 use quorate_client::{Access, Grant};
-use quorate_core::access::{FIRST_CLIENT, Right, Role};
 use quorate_core::display;
+use quorate_core::system::access::{FIRST_CLIENT, Right, Role};
 use quorate_trail::names;
 
 use super::change::{Action, Change, Kind};

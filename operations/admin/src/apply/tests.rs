@@ -6,8 +6,8 @@ use std::path::Path;
 use proptest::prelude::*;
 use proptest::sample::select;
 use quorate_client::{Access, Credential, Grant, Issuer, LoginRule};
-use quorate_core::access::{self, Right, Role};
 use quorate_core::name::LedgerName;
+use quorate_core::system::access::{self, Right, Role};
 use quorate_sigstore::{RootId, Signers, TrustedRoot};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
 

@@ -10,8 +10,8 @@ use quorate_archive_s3::{BucketError, Location};
 use quorate_client::{
     ArchiveSource, ArchivedLog, DroppedLedger, IndexFile, LogEntry, LogIndex, TemporaryFile,
 };
-use quorate_core::dropped::is_location;
 use quorate_core::name::LedgerName;
+use quorate_core::system::dropped::is_location;
 
 use super::error::BackupError;
 

@@ -14,10 +14,10 @@ use quorate_client::{
     CertifiedCheckpoint, CheckpointOptions, Client, DroppedLedger, Error, Ledger, Policy, Query, ReadOptions,
     TreeSize,
 };
-use quorate_core::access::LEDGER_PREFIX;
-use quorate_core::dropped::{DROPPED_PREFIX, DropRecord, EXPIRED_PREFIX};
-use quorate_core::hardening::{HARDENING_KEY, HardeningRecord};
 use quorate_core::name::LedgerName;
+use quorate_core::system::access::LEDGER_PREFIX;
+use quorate_core::system::dropped::{DROPPED_PREFIX, DropRecord, EXPIRED_PREFIX};
+use quorate_core::system::hardening::{HARDENING_KEY, HardeningRecord};
 
 use super::copy::{CHECKPOINT_WITHIN, Kind, LedgerCopy, Progress, Target, copy_to, joined_policy};
 use super::error::{BackupError, Unreached};

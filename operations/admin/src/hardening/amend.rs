@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use quorate_base::time::clock;
 use quorate_client::{Client, Error, Hash};
-use quorate_core::access::{OPERATOR, Right};
-use quorate_core::hardening::{AdminKey, HardeningRecord, SystemView};
+use quorate_core::system::access::{OPERATOR, Right};
+use quorate_core::system::hardening::{AdminKey, HardeningRecord, SystemView};
 use quorate_trail::names;
 
 use super::error::HardenError;

@@ -3,9 +3,9 @@
 use prost::Message as _;
 use quorate_base::time::clock;
 use quorate_client::{Client, Hash, Micros};
-use quorate_core::access::credential_id;
-use quorate_core::hardening::{AdminKey, HARDENING_KEY, HardeningRecord, SystemRecords, SystemView};
 use quorate_core::name::LedgerName;
+use quorate_core::system::access::credential_id;
+use quorate_core::system::hardening::{AdminKey, HARDENING_KEY, HardeningRecord, SystemRecords, SystemView};
 
 use super::error::HardenError;
 use super::keys::{KeyReference, extended, unlisted_keys};

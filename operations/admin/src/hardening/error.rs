@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use quorate_client::Hash;
 use quorate_client::files::FileError;
-use quorate_core::hardening::AdminKey;
+use quorate_core::system::hardening::AdminKey;
 
 /// A change was not made or, after a client error with an unknown outcome, not confirmed.
 #[derive(Debug, thiserror::Error)]

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use quorate_client::{Hash, Micros};
-use quorate_core::access::{CredentialRecord, OPERATOR};
-use quorate_core::hardening::{AdminKey, AdminPublicKey, SystemView, is_administrative};
+use quorate_core::system::access::{CredentialRecord, OPERATOR};
+use quorate_core::system::hardening::{AdminKey, AdminPublicKey, SystemView, is_administrative};
 
 use super::error::HardenError;
 use crate::access::{ClientKey, MIN_KEY_ID_DIGITS};

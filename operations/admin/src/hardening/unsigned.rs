@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use quorate_client::{Bytes, Micros};
-use quorate_core::access::{ACCESS_KEY, ANONYMOUS, AccessRecord, CredentialRecord, Right};
-use quorate_core::hardening::{HardeningRecord, SystemRecords, SystemView};
 use quorate_core::key::can_sign;
+use quorate_core::system::access::{ACCESS_KEY, ANONYMOUS, AccessRecord, CredentialRecord, Right};
+use quorate_core::system::hardening::{HardeningRecord, SystemRecords, SystemView};
 
 use super::error::HardenError;
 use super::keys::{KeyReference, valid_keys};

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use quorate_client::{Access, AccessChange, Client, Hash, Issuer, Principal};
-use quorate_core::access::{ACCESS_KEY, AccessRecord, PRINCIPAL_PREFIX};
-use quorate_core::dropped::{DROPPED_PREFIX, EXPIRED_PREFIX};
-use quorate_core::frozen::{FROZEN_PREFIX, FreezeRecord};
-use quorate_core::hardening::{HardeningError, RecordWrite, SystemRecords};
-use quorate_core::login::ISSUER_PREFIX;
 use quorate_core::name::ClusterOrigin;
+use quorate_core::system::access::{ACCESS_KEY, AccessRecord, PRINCIPAL_PREFIX};
+use quorate_core::system::dropped::{DROPPED_PREFIX, EXPIRED_PREFIX};
+use quorate_core::system::frozen::{FROZEN_PREFIX, FreezeRecord};
+use quorate_core::system::hardening::{HardeningError, RecordWrite, SystemRecords};
+use quorate_core::system::login::ISSUER_PREFIX;
 use quorate_trail::names;
 
 use super::error::ReconcileError;

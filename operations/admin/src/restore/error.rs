@@ -1,8 +1,8 @@
 //! Errors of a reconciliation.
 
 use quorate_archive::ArchiveError;
-use quorate_core::hardening::HardeningError;
 use quorate_core::policy::PolicyFileError;
+use quorate_core::system::hardening::HardeningError;
 
 use crate::access::AccessError;
 use crate::retention::RetentionError;

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use prost::Message as _;
 use quorate_archive::{Archive, ArchiveError, ArchivedLedger, Transaction};
 use quorate_client::{Client, Lineage, LineageLedger, LogIndex};
-use quorate_core::lineage::LINEAGE_PREFIX;
 use quorate_core::mark::Authority;
 use quorate_core::name::LedgerName;
+use quorate_core::system::lineage::LINEAGE_PREFIX;
 use quorate_core::tree::Frontier;
 use quorate_notary::rule::{LoggedOperation, LostLog};
 use quorate_proto::v1::TransactionMeta;
@@ -149,8 +149,8 @@ impl LostLog for SourceLedger<'_> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_core::frozen::FreezeState;
     use quorate_core::hash::Hash;
+    use quorate_core::system::frozen::FreezeState;
 
     use super::*;
 

@@ -6,8 +6,8 @@
 use futures::TryStreamExt as _;
 use prost::Message as _;
 use quorate_client::{Client, Error, Micros, ReadOptions};
-use quorate_core::hardening::{HARDENING_KEY, HardeningRecord};
 use quorate_core::name::LedgerName;
+use quorate_core::system::hardening::{HARDENING_KEY, HardeningRecord};
 use quorate_trail::{Erasures, EventRef};
 
 /// Since when the nodes destroy the values of rotated ledgers.

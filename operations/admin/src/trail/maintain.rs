@@ -10,8 +10,8 @@ use quorate_archive::ArchiveError;
 use quorate_archive_s3::Location;
 use quorate_base::time::clock;
 use quorate_client::{Client, Micros, ReadOptions};
-use quorate_core::access::LEDGER_PREFIX;
 use quorate_core::name::LedgerName;
+use quorate_core::system::access::LEDGER_PREFIX;
 use quorate_trail::{Erasures, Member, Trail};
 
 use super::checks::find;

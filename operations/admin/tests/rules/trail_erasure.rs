@@ -12,7 +12,7 @@ use quorate_admin::retention::{
     read_rows, write_rows,
 };
 use quorate_client::{Ledger, LogIndex, LogRecord, Micros, OpKind, Revision, Transaction};
-use quorate_core::access::Role;
+use quorate_core::system::access::Role;
 use quorate_memory::MemoryCluster;
 use quorate_trail::{Erasures, EventRef, Trail, names};
 

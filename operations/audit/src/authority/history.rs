@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use prost::Message;
 use quorate_client::TransactionRecord;
-use quorate_core::access::{ACCESS_KEY, AccessRecord};
 use quorate_core::batch::RootVerifier;
 use quorate_core::entry::OpKind;
-use quorate_core::epochs::{COSIGNERS_KEY, CosignerSet};
-use quorate_core::hardening::{HARDENING_KEY, RecordWrite, SystemRecords, SystemTransaction};
-use quorate_core::lineage::{LINEAGE_PREFIX, Lineage};
 use quorate_core::name::{ClusterOrigin, LedgerName};
 use quorate_core::position::LogIndex;
+use quorate_core::system::access::{ACCESS_KEY, AccessRecord};
+use quorate_core::system::epochs::{COSIGNERS_KEY, CosignerSet};
+use quorate_core::system::hardening::{HARDENING_KEY, RecordWrite, SystemRecords, SystemTransaction};
+use quorate_core::system::lineage::{LINEAGE_PREFIX, Lineage};
 
 use super::holders::Registrations;
 use super::logins::Logins;

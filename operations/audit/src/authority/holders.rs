@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::access::{CredentialRecord, Grant, OPERATOR};
-use quorate_core::hardening::{HardeningError, SystemView};
 use quorate_core::hash::Hash;
+use quorate_core::system::access::{CredentialRecord, Grant, OPERATOR};
+use quorate_core::system::hardening::{HardeningError, SystemView};
 
 use super::timeline::Timeline;
 use crate::authored::AuthoredTransaction;

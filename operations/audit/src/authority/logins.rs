@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, VecDeque};
 use prost::Message as _;
 use quorate_client::TransactionRecord;
 use quorate_core::hash::Hash;
-use quorate_core::login::{LOGIN_PREFIX, LoginRecord};
 use quorate_core::name::ClusterId;
 use quorate_core::position::LogIndex;
+use quorate_core::system::login::{LOGIN_PREFIX, LoginRecord};
 
 use crate::signing_keys::LEEWAY;
 

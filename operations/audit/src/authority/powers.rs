@@ -2,17 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_core::access::{ANONYMOUS, CLUSTER, Grant, OPERATOR, Right};
 use quorate_core::authorship::SignedMeta;
 use quorate_core::batch::RootVerifier;
 use quorate_core::entry::{OpKind, Operation};
-use quorate_core::hardening::{AdminKey, HardeningError, HardeningRecord, SystemView};
 use quorate_core::hash::Hash;
-use quorate_core::login::IssuerRecord;
 use quorate_core::mark::Stamp;
 use quorate_core::name::{ClusterOrigin, LedgerName};
 use quorate_core::position::Micros;
 use quorate_core::seal::{self, Change};
+use quorate_core::system::access::{ANONYMOUS, CLUSTER, Grant, OPERATOR, Right};
+use quorate_core::system::hardening::{AdminKey, HardeningError, HardeningRecord, SystemView};
+use quorate_core::system::login::IssuerRecord;
 
 use super::holders::{Holder, Registrations};
 use super::logins::{Login, Logins};

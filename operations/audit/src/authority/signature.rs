@@ -3,9 +3,9 @@
 use prost::Message as _;
 use quorate_core::authorship::{BatchSignature, SignatureError, Signer, WriteDigest};
 use quorate_core::batch::RootVerifier;
-use quorate_core::hardening::{AdminMeta, HardeningError, writes_subject};
 use quorate_core::hash::Hash;
 use quorate_core::name::Origin;
+use quorate_core::system::hardening::{AdminMeta, HardeningError, writes_subject};
 
 use super::violation::Violation;
 use crate::authored::AuthoredTransaction;

@@ -1,9 +1,9 @@
 //! Why a transaction should not have been committed.
 
 use quorate_core::authorship::SignatureError;
-use quorate_core::hardening::HardeningError;
 use quorate_core::hash::Hash;
 use quorate_core::name::ClusterOrigin;
+use quorate_core::system::hardening::HardeningError;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Violation {

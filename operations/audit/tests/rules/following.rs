@@ -9,8 +9,8 @@ use quorate_audit::{
     SigstoreConfig, all_ledgers, ensure_witness_key,
 };
 use quorate_client::{Checkpoint, Client, Policy, Revision, SignedNote, Transaction};
-use quorate_core::access::Role;
 use quorate_core::name::LedgerName;
+use quorate_core::system::access::Role;
 use quorate_memory::MemoryCluster;
 use quorate_sigstore::Setup;
 

@@ -4,8 +4,8 @@ use std::fs;
 
 use quorate_base::time::clock;
 use quorate_client::{Micros, Transaction};
-use quorate_core::access::Role;
 use quorate_core::hash::sha256;
+use quorate_core::system::access::Role;
 use quorate_mirror::{Cell, PackageQuery, Usage};
 use quorate_notary::rule::MAX_DEPTH;
 use quorate_notary::{Artifact, Claim, Record, Status};

@@ -1,6 +1,6 @@
 //! Attestations that a policy requires, and those that count against an artifact under every policy.
 
-use quorate_core::access::Role;
+use quorate_core::system::access::Role;
 use quorate_gate::{Enforcement, Rule};
 use quorate_notary::{Artifacts, NotarizeOptions, Retractable, Source};
 use quorate_sigstore::Log;

@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 
 use quorate_client::{Client, Error, LogIndex, Micros, Query, ReadOptions};
-use quorate_core::access::AUDIT_LOGIN_PREFIX;
-use quorate_core::login::MAX_LOGIN;
 use quorate_core::name::LedgerName;
+use quorate_core::system::access::AUDIT_LOGIN_PREFIX;
+use quorate_core::system::login::MAX_LOGIN;
 use quorate_verdict::Review;
 use quorate_verdict::gate::{ApprovalRule, Login, Person, Support};
 use serde::Deserialize;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use quorate_client::{Attribution, Authority, Hash, LogIndex, Micros, Signer, author_from_meta};
-use quorate_core::login::LoginMeta;
 use quorate_core::name::LedgerName;
+use quorate_core::system::login::LoginMeta;
 use quorate_verdict::authorship::{Author, AuthorshipError};
 
 use super::handle::Notary;

@@ -1,7 +1,7 @@
 //! The edges of reading histories and repairing them. The gate's model test covers sequences of operations.
 
 use quorate_client::{Micros, PutOptions, ReadOptions, Transaction};
-use quorate_core::access::Role;
+use quorate_core::system::access::Role;
 use quorate_notary::rule::Slot;
 use quorate_notary::{Claim, NotarizeOptions, Notary, Requirements, Retractable, Verdict};
 use serde_json::json;

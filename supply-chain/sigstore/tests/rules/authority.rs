@@ -1,7 +1,7 @@
 //! What each role can do to a log, with this library and with plain writes.
 
 use quorate_client::{Ledger, LogIndex, Mark, Micros, PutOptions, Query, ReadOptions, Revision, Transaction};
-use quorate_core::access::Role;
+use quorate_core::system::access::Role;
 use quorate_sigstore::{Error, Log, Rule, Sequencer, Setup, Signers};
 use serde_json::json;
 

@@ -5,9 +5,9 @@ use std::fs;
 use std::path::Path;
 
 use quorate_client::{Hash, LogIndex, Micros, PutOptions, ReadOptions, Transaction};
-use quorate_core::access::Role;
 use quorate_core::hash::sha256;
 use quorate_core::note::{NoteSignature, SignedNote};
+use quorate_core::system::access::Role;
 use quorate_sigstore::{
     Attestations, Document, Error, Log, Rotated, Rotation, Rule, SecretKey, Sequencer, Setup,
 };

@@ -9,7 +9,7 @@ use std::{
 };
 
 use quorate_client::{AccessChange, Error, NodeId, Outcome};
-use quorate_core::access::credential_id;
+use quorate_core::system::access::credential_id;
 use quorate_liar::{leader::Leader, lie::Lie, stage::Stage};
 use quorate_tests::{cluster::Cluster, http, shell::operate};
 use tokio::{

@@ -2,7 +2,7 @@
 
 use futures::TryStreamExt as _;
 use quorate_client::{Authority, LogRecord, Mark, PutOptions, ReadOptions, Transaction};
-use quorate_core::access::Role;
+use quorate_core::system::access::Role;
 use quorate_memory::MemoryCluster;
 
 fn with_roles() -> MemoryCluster {

@@ -4,13 +4,13 @@ use std::convert::Infallible;
 
 use ed25519_dalek::{Signer as _, SigningKey};
 use prost::Message as _;
-use quorate_core::access::credential_id;
 use quorate_core::answer::Contents;
-use quorate_core::epochs::{COSIGNERS_KEY, EpochChain, removal_subject};
-use quorate_core::hardening::AdminSignature;
 use quorate_core::name::Origin;
 use quorate_core::policy::Policy;
 use quorate_core::position::{Epoch, Micros, NodeId};
+use quorate_core::system::access::credential_id;
+use quorate_core::system::epochs::{COSIGNERS_KEY, EpochChain, removal_subject};
+use quorate_core::system::hardening::AdminSignature;
 use quorate_model::{Ledger, Op};
 
 use super::{System, cluster};

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use prost::Message;
 use quorate_core::{
-    block::BlockKey, key::CosignerKey, name::ClusterId, position::NodeId, possession::NodeStatement,
+    block::BlockKey, key::CosignerKey, name::ClusterId, position::NodeId, system::possession::NodeStatement,
 };
 use quorate_ledger::registry::{COSIGNERS_KEY, CosignerSet, NodeRecord, NodeState, node_key};
 

@@ -3,8 +3,8 @@
 use prost::Message;
 use quorate_core::{
     answer::LeafProof,
-    dropped::{DropRecord, dropped_key},
     position::{LogIndex, NodeId, TreeSize},
+    system::dropped::{DropRecord, dropped_key},
 };
 use quorate_ledger::system::{FreezeRecord, FreezeState, frozen_key};
 

@@ -4,7 +4,7 @@ use prost::Message;
 use quorate_core::position::Epoch;
 use quorate_ledger::registry::{COSIGNERS_KEY, CosignerSet};
 
-use super::super::{EpochStart, documents::registry, epochs::check, options::Table, rows};
+use super::super::{EpochStart, epochs::check, options::Table, rows, system_records::registry};
 use crate::state::testing::{
     Rig, START, block,
     founders::{founded, founder},

@@ -1,4 +1,4 @@
-//! Which ledgers are frozen is read from the documents; one that this version does not know is a fault, wherever it is met.
+//! Which ledgers are frozen is read from the system_records; one that this version does not know is a fault, wherever it is met.
 
 use bytes::Bytes;
 use prost::Message;

@@ -12,7 +12,7 @@ use quorate_core::{
     key::CosignerKey,
     name::{ClusterId, ClusterOrigin, LedgerName},
     position::{LogIndex, NodeId},
-    possession::NodeStatement,
+    system::possession::NodeStatement,
 };
 use quorate_ledger::{
     effects::TransactionRecord,

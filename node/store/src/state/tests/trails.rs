@@ -3,7 +3,7 @@
 use prost::Message as _;
 use quorate_core::{
     entry::Operation,
-    frozen::{FreezeRecord, FreezeState, frozen_key},
+    system::frozen::{FreezeRecord, FreezeState, frozen_key},
     trail::{StandIn, rotation_reason},
 };
 

@@ -4,9 +4,9 @@
 
 use quorate_client::{Client, Error};
 use quorate_config::cluster::Cluster;
-use quorate_core::hardening::{HARDENING_KEY, HardeningRecord, RecordWrite, SystemRecords};
 use quorate_core::name::LedgerName;
-use quorate_core::nodes::NodeRecord;
+use quorate_core::system::hardening::{HARDENING_KEY, HardeningRecord, RecordWrite, SystemRecords};
+use quorate_core::system::nodes::NodeRecord;
 
 /// Names the part of the file that differs, if any.
 pub(super) async fn difference(

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_client::{Client, Error, MemberInfo, Members, NodeId};
-use quorate_core::nodes::{NodeRecord, NodeState};
+use quorate_core::system::nodes::{NodeRecord, NodeState};
 use quorate_runtime::clock::Clock;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

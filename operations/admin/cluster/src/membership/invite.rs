@@ -6,7 +6,7 @@ use quorate_client::{Client, Micros, NodeId, PeerAddress};
 use quorate_config::cluster::Cluster;
 use quorate_config::invitation::{Invitation, InvitationError, Terms};
 use quorate_config::provision::NodePlan;
-use quorate_core::nodes::{NodeRecord, NodeState};
+use quorate_core::system::nodes::{NodeRecord, NodeState};
 use quorate_net::tls::Authority;
 use quorate_runtime::clock::Clock;
 use zeroize::Zeroizing;

@@ -1,8 +1,8 @@
 //! The rules of every hardened cluster.
 
-use quorate_core::access::{CLUSTER, OPERATOR, Role};
 use quorate_core::entry::OpKind;
 use quorate_core::position::Revision;
+use quorate_core::system::access::{CLUSTER, OPERATOR, Role};
 
 use super::log::{
     ERASER, ERASURE, HOUR, Log, NOTARY, RECOVERY, STRANGER, Write, eraser, finds, principal, restore,

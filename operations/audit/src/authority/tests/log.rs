@@ -4,25 +4,25 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use quorate_client::{LogLeaf, Meta, OperationRecord, TransactionRecord, Value};
-use quorate_core::access::{
-    CLUSTER, CredentialRecord, Grant, OPERATOR, PrincipalRecord, Role, credential_key, principal_key,
-};
 use quorate_core::authorship::{AuthorKey, BatchSignature, SignedMeta, WriteDigest};
 use quorate_core::batch::{self, BatchTree, RootVerifier};
 use quorate_core::block::BlockKey;
 use quorate_core::entry::{OpKind, Operation, TransactionLeaf, meta_digest, ops_root};
-use quorate_core::epochs::CosignerSet;
-use quorate_core::hardening::{
+use quorate_core::hash::Hash;
+use quorate_core::key::CosignerKey;
+use quorate_core::mark::Stamp;
+use quorate_core::name::{ClusterId, ClusterOrigin, LedgerName, Origin};
+use quorate_core::position::{LogIndex, Micros, NodeId, Revision};
+use quorate_core::system::access::{
+    CLUSTER, CredentialRecord, Grant, OPERATOR, PrincipalRecord, Role, credential_key, principal_key,
+};
+use quorate_core::system::epochs::CosignerSet;
+use quorate_core::system::hardening::{
     ADMIN_SIGNATURE_KEY, AdminKey, AdminMeta, AdminSignature, HardeningRecord, RecordWrite, SystemRecords,
     records_subject, writes_subject,
 };
-use quorate_core::hash::Hash;
-use quorate_core::key::CosignerKey;
-use quorate_core::lineage::{Lineage, LineageLedger};
-use quorate_core::mark::Stamp;
-use quorate_core::name::{ClusterId, ClusterOrigin, LedgerName, Origin};
-use quorate_core::nodes::{NodeRecord, NodeState};
-use quorate_core::position::{LogIndex, Micros, NodeId, Revision};
+use quorate_core::system::lineage::{Lineage, LineageLedger};
+use quorate_core::system::nodes::{NodeRecord, NodeState};
 use rustls::SignatureScheme;
 use rustls::sign::SigningKey;
 

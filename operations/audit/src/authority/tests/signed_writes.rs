@@ -1,16 +1,18 @@
 //! The rules of a cluster with signed writes.
 
 use prost::Message as _;
-use quorate_core::access::{
+use quorate_core::block::BlockKey;
+use quorate_core::entry::OpKind;
+use quorate_core::mark::Stamp;
+use quorate_core::position::{Micros, NodeId};
+use quorate_core::system::access::{
     ACCESS_KEY, ANONYMOUS, AccessRecord, CLUSTER, Grant, OPERATOR, PrincipalRecord, RevocationRecord, Role,
     credential_id, principal_key, revocation_key,
 };
-use quorate_core::block::BlockKey;
-use quorate_core::entry::OpKind;
-use quorate_core::hardening::HardeningRecord;
-use quorate_core::login::{IssuerRecord, LoginRecord, LoginRule, LoginStatement, TokenId, issuer_key};
-use quorate_core::mark::Stamp;
-use quorate_core::position::{Micros, NodeId};
+use quorate_core::system::hardening::HardeningRecord;
+use quorate_core::system::login::{
+    IssuerRecord, LoginRecord, LoginRule, LoginStatement, TokenId, issuer_key,
+};
 
 use super::log::{
     ERASER, ERASURE, Form, HOUR, Log, NOTARY, RECOVERY, Record, STRANGER, Write, finds, hardening,

@@ -4,9 +4,9 @@ use std::io::Write;
 use std::ops::Range;
 
 use quorate_client::{Checkpoint, Client, Ledger, Receipt};
-use quorate_core::dropped::dropped_key;
 use quorate_core::name::LedgerName;
 use quorate_core::position::Micros;
+use quorate_core::system::dropped::dropped_key;
 use quorate_trail::offline::log_key_receipt;
 use quorate_trail::{Link, Trail};
 

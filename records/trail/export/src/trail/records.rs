@@ -3,10 +3,10 @@
 use prost::Message as _;
 use quorate_core::answer::Reading;
 use quorate_core::checkpoint::Checkpoint;
-use quorate_core::dropped::{DropRecord, dropped_key};
-use quorate_core::frozen::{FreezeRecord, frozen_key};
 use quorate_core::name::LedgerName;
 use quorate_core::receipt::Receipt;
+use quorate_core::system::dropped::{DropRecord, dropped_key};
+use quorate_core::system::frozen::{FreezeRecord, frozen_key};
 use quorate_trail::names;
 use quorate_trail::offline::{ProofError, System};
 

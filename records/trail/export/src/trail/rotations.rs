@@ -3,9 +3,9 @@
 use std::fmt::Display;
 
 use quorate_client::{Client, Error, Signers, TrustError};
-use quorate_core::frozen::frozen_key;
 use quorate_core::key::VerifierKey;
 use quorate_core::name::LedgerName;
+use quorate_core::system::frozen::frozen_key;
 use quorate_trail::offline::System;
 use quorate_trail::{Trail, names};
 

@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::PathBuf;
 
-use quorate_core::access::Role;
 use quorate_core::hash::{Hash, sha256};
+use quorate_core::system::access::Role;
 use quorate_keys::registry::{ATTESTATION, ATTESTATION_DOCUMENT, SBOM};
 use quorate_notary::rule::Slot;
 use quorate_notary::{Artifact, Identity, Kind, Record, Status};

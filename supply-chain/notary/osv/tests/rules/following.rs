@@ -1,6 +1,6 @@
 //! Which records are imported, and how the ledger follows their later versions.
 
-use quorate_core::access::Role;
+use quorate_core::system::access::Role;
 use quorate_notary::AdvisoryChange::{
     Added, LiftDenied, Modified, NeedsRetrust, Older, Withdrawn, WithdrawnByHand,
 };

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message as _;
 use quorate_core::{
-    access::credential_id,
     authorship::{BatchSignature, SignedMeta, request_digest, writes_subject},
     batch::{self, BatchTree},
     hash::Hash,
     name::{LedgerName, Origin},
+    system::access::credential_id,
 };
 use quorate_ledger::{
     block::{Request, Write},

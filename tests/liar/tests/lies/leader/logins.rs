@@ -3,12 +3,14 @@
 use bytes::Bytes;
 use prost::Message as _;
 use quorate_core::{
-    access::ed25519_key,
-    login::{
-        Attestation, ClaimPattern, IssuerRecord, LoginRecord, LoginRule, LoginStatement, Token, TokenId,
-        audience_for, issuer_key,
-    },
     position::Micros,
+    system::{
+        access::ed25519_key,
+        login::{
+            Attestation, ClaimPattern, IssuerRecord, LoginRecord, LoginRule, LoginStatement, Token, TokenId,
+            audience_for, issuer_key,
+        },
+    },
 };
 use quorate_ledger::block::Request;
 use quorate_liar::{

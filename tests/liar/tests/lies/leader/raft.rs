@@ -3,13 +3,15 @@
 use bytes::Bytes;
 use quorate_core::{
     block::BlockKey,
-    hardening::InvitationKey,
     hash::Hash,
     key::{CosignerKey, LogKey},
     name::LedgerName,
-    nodes::{NodeRecord, NodeState},
     position::NodeId,
-    possession::NodeStatement,
+    system::{
+        hardening::InvitationKey,
+        nodes::{NodeRecord, NodeState},
+        possession::NodeStatement,
+    },
 };
 use quorate_ledger::{apply::apply, block::Request, system::LedgerRecord};
 use quorate_liar::{

@@ -5,13 +5,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use prost::Message;
 use quorate_core::{
-    access::{ANONYMOUS, CLUSTER},
-    hardening::{ADMIN_SIGNATURE_KEY, AdminSignature, RecordWrite, records_subject},
     hash::Hash,
     mark::Stamp,
     name::{LedgerName, Origin},
-    nodes::{NodeRecord, node_key},
     position::{NodeId, Revision},
+    system::{
+        access::{ANONYMOUS, CLUSTER},
+        hardening::{ADMIN_SIGNATURE_KEY, AdminSignature, RecordWrite, records_subject},
+        nodes::{NodeRecord, node_key},
+    },
 };
 use quorate_ledger::{
     block::{Block, Put, Request, Write},

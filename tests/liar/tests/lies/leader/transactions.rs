@@ -4,14 +4,16 @@ use std::time::Duration;
 
 use prost::Message as _;
 use quorate_core::{
-    access::{ANONYMOUS, Grant, OPERATOR, Role, credential_id},
     answer::LeafProof,
-    dropped::{DropRecord, dropped_key},
-    hardening::{AdminKey, HARDENING_KEY, InvitationKey},
-    login::{ClaimPattern, LoginRule},
     name::LedgerName,
-    nodes::{InvitationRecord, NodeState, invitation_key},
     position::{Micros, NodeId},
+    system::{
+        access::{ANONYMOUS, Grant, OPERATOR, Role, credential_id},
+        dropped::{DropRecord, dropped_key},
+        hardening::{AdminKey, HARDENING_KEY, InvitationKey},
+        login::{ClaimPattern, LoginRule},
+        nodes::{InvitationRecord, NodeState, invitation_key},
+    },
 };
 use quorate_ledger::{
     block::{Block, Genesis, Request, Write},

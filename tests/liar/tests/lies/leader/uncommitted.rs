@@ -1,7 +1,7 @@
 //! Lies about entries that the deceived node has not applied. The honest nodes recover from them without an administrator.
 
 use quorate_client::ReadOptions;
-use quorate_core::access::ANONYMOUS;
+use quorate_core::system::access::ANONYMOUS;
 use quorate_liar::{
     leader::{FOLLOWERS, Leader},
     row::Row,

@@ -1,14 +1,16 @@
 //! Writes in the name of others, with access control enabled as it is after `quorate init`.
 
 use quorate_core::{
-    access::{
-        ACCESS_KEY, ANONYMOUS, AccessRecord, CredentialRecord, Grant, PrincipalRecord, Role, credential_key,
-        principal_key,
-    },
     authorship::BatchSignature,
-    hardening::HARDENING_KEY,
     mark::{Mark, Stamp},
     seal::AMENDMENT,
+    system::{
+        access::{
+            ACCESS_KEY, ANONYMOUS, AccessRecord, CredentialRecord, Grant, PrincipalRecord, Role,
+            credential_key, principal_key,
+        },
+        hardening::HARDENING_KEY,
+    },
 };
 use quorate_ledger::{
     block::{Request, Write},

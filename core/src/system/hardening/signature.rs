@@ -4,11 +4,10 @@ use prost::{Message, bytes::Bytes};
 
 use super::{error::HardeningError, public_key::AdminPublicKey};
 use crate::{
-    access::credential_id,
-    epochs::COSIGNERS_KEY,
     hash::{Hash, sha256},
     name::Origin,
     position::Micros,
+    system::{access::credential_id, epochs::COSIGNERS_KEY},
 };
 
 /// The key of the system record that holds the [`AdminSignature`] of the latest administrative change.

@@ -8,7 +8,7 @@
 //! withholds becomes void with the next administrative change, whatever the leader does with block time.
 //!
 //! With [`HardeningRecord::signed_writes`], every other write is signed by its author too, and a login needs the
-//! [attestations](crate::login::Attestation) of a majority.
+//! [attestations](crate::system::login::Attestation) of a majority.
 
 mod error;
 mod invitation;

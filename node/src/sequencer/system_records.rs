@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use prost::Message;
-use quorate_core::{access::CLUSTER, name::LedgerName, precondition::Precondition};
+use quorate_core::{name::LedgerName, precondition::Precondition, system::access::CLUSTER};
 use quorate_ledger::{
     block::{Put, Request, Write},
     system::LedgerRecord,

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use quorate_client::{Client, Error, Hash, Query, ReadOptions, Revision, Transaction};
-use quorate_core::access::AUDIT_LOGIN_PREFIX;
 use quorate_core::name::LedgerName;
+use quorate_core::system::access::AUDIT_LOGIN_PREFIX;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

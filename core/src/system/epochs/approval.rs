@@ -3,10 +3,10 @@
 use prost::Message as _;
 
 use super::document::Member;
-use crate::hardening::AdminSignature;
 use crate::hash::{Hash, sha256};
 use crate::name::{ClusterOrigin, LedgerName};
 use crate::position::{Epoch, NodeId};
+use crate::system::hardening::AdminSignature;
 
 /// What an administrator signs, for the origin of `_system`, to approve that the set after that of `epoch` lacks `node`.
 ///

@@ -4,7 +4,7 @@
 pub const FEATURES_KEY: &[u8] = b"features";
 
 /// The number of the feature `signed writes`. The transaction that sets
-/// [`signed_writes`](crate::hardening::HardeningRecord::signed_writes) records it.
+/// [`signed_writes`](crate::system::hardening::HardeningRecord::signed_writes) records it.
 pub const SIGNED_WRITES: u32 = 8;
 
 /// The `system_documents` in the status of a node that supports signed writes.

@@ -9,10 +9,10 @@ use super::{
     token::{Token, TokenError, audience_for},
 };
 use crate::{
-    access::{ANONYMOUS, AccessError, validate_principal},
     hash::Hash,
     name::ClusterId,
     position::Micros,
+    system::access::{ANONYMOUS, AccessError, validate_principal},
 };
 
 /// What the key of an [`IssuerRecord`] begins with, before the issuer's name.
@@ -30,7 +30,7 @@ const CLOCK_SKEW_S: u64 = 300;
 /// An identity provider or a certificate authority, and the principals to which its tokens or certificates map.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct IssuerRecord {
-    /// The cluster that it is for, 16 bytes, as in a [credential](crate::access::CredentialRecord::cluster_id).
+    /// The cluster that it is for, 16 bytes, as in a [credential](crate::system::access::CredentialRecord::cluster_id).
     #[prost(bytes = "bytes", tag = "1")]
     pub cluster_id: Bytes,
     /// Its name in this cluster, as in the key.

@@ -6,12 +6,14 @@ use prost::bytes::Bytes;
 
 use crate::{
     block::BlockPublicKey,
-    epochs::Cosigner,
     hash::{Hash, sha256},
     key::{KeyError, SignatureType, VerifierKey},
     name::{ClusterId, ClusterOrigin},
     position::{Micros, NodeId},
-    possession::{NodeStatement, Possession, PossessionError},
+    system::{
+        epochs::Cosigner,
+        possession::{NodeStatement, Possession, PossessionError},
+    },
 };
 
 /// What the key of a [`NodeRecord`] begins with, before the node's id in decimal.
@@ -77,14 +79,14 @@ pub struct NodeRecord {
     /// A [`NodeState`].
     #[prost(enumeration = "NodeState", tag = "6")]
     pub state: i32,
-    /// The statement of [`crate::possession`], signed with its cosigner key, 64 bytes.
+    /// The statement of [`crate::system::possession`], signed with its cosigner key, 64 bytes.
     #[prost(bytes = "bytes", tag = "7")]
     pub cosigner_proof: Bytes,
     /// The same, signed with its block key.
     #[prost(bytes = "bytes", tag = "8")]
     pub block_proof: Bytes,
     /// The secret of its invitation, 32 bytes; empty for a founder. In a hardened cluster, a
-    /// [public key and its signature](crate::hardening::InvitationKey), 96 bytes.
+    /// [public key and its signature](crate::system::hardening::InvitationKey), 96 bytes.
     #[prost(bytes = "bytes", tag = "9")]
     pub invitation_secret: Bytes,
     /// Identifies its data directory, 16 random bytes; empty for a founder.

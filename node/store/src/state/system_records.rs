@@ -8,14 +8,16 @@ use std::{collections::BTreeMap, sync::Arc};
 use prost::Message;
 use quorate_core::{
     answer::KeyRange,
-    dropped::{DROPPED_PREFIX, DropRecord, DroppedLedger},
     entry::MAX_NOT_AFTER,
-    hardening::HARDENING_KEY,
-    login::MAX_TOKEN_LIFE,
     name::LedgerName,
     position::{Micros, Revision},
-    restore::{RESTORE_KEY, RestoreRecord},
     state_tree::StateLeaf,
+    system::{
+        dropped::{DROPPED_PREFIX, DropRecord, DroppedLedger},
+        hardening::HARDENING_KEY,
+        login::MAX_TOKEN_LIFE,
+        restore::{RESTORE_KEY, RestoreRecord},
+    },
 };
 use quorate_ledger::{
     access::{Access, AccessDocuments},

@@ -4,10 +4,10 @@ use prost::{Message, bytes::Bytes};
 
 use super::token::TokenId;
 use crate::{
-    access::{ANONYMOUS, AccessError, credential_id, validate_principal},
     hash::Hash,
     name::ClusterId,
     position::Micros,
+    system::access::{ANONYMOUS, AccessError, credential_id, validate_principal},
 };
 
 /// The longest time that a login holds, microseconds.
@@ -20,10 +20,10 @@ const MAX_PUBLIC_KEY: usize = 160;
 /// A token, and the one key that it is good for. Written once when the key is announced, and again when a node has seen the token.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct LoginRecord {
-    /// As in a [credential](crate::access::CredentialRecord::cluster_id); empty in an announcement.
+    /// As in a [credential](crate::system::access::CredentialRecord::cluster_id); empty in an announcement.
     #[prost(bytes = "bytes", tag = "1")]
     pub cluster_id: Bytes,
-    /// As in a [credential](crate::access::CredentialRecord::public_key).
+    /// As in a [credential](crate::system::access::CredentialRecord::public_key).
     #[prost(bytes = "bytes", tag = "2")]
     pub public_key: Bytes,
     /// Whom the token stands for. Empty: the key is only announced.

@@ -13,13 +13,15 @@ use super::{
     view::SystemView,
 };
 use crate::{
-    access::{CLUSTER, LEDGER_PREFIX, OPERATOR, Right},
-    epochs::COSIGNERS_KEY,
-    frozen::FROZEN_PREFIX,
-    login::{IssuerRecord, LOGIN_PREFIX, LoginRecord, LoginStatement, attestations_needed},
     name::{ClusterId, LedgerName},
-    nodes::{INVITATION_PREFIX, NODE_PREFIX, NodeRecord, NodeState, secret_hash},
     position::{LogIndex, Micros, NodeId},
+    system::{
+        access::{CLUSTER, LEDGER_PREFIX, OPERATOR, Right},
+        epochs::COSIGNERS_KEY,
+        frozen::FROZEN_PREFIX,
+        login::{IssuerRecord, LOGIN_PREFIX, LoginRecord, LoginStatement, attestations_needed},
+        nodes::{INVITATION_PREFIX, NODE_PREFIX, NodeRecord, NodeState, secret_hash},
+    },
 };
 
 /// A transaction of `_system`, proposed or committed.

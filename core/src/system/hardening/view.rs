@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{error::HardeningError, record::HardeningRecord};
 use crate::{
-    access::{CredentialRecord, Grant, OPERATOR, PrincipalRecord, Right},
     hash::Hash,
-    login::IssuerRecord,
     name::ClusterOrigin,
-    nodes::{InvitationRecord, NodeRecord},
     position::{Micros, NodeId},
+    system::{
+        access::{CredentialRecord, Grant, OPERATOR, PrincipalRecord, Right},
+        login::IssuerRecord,
+        nodes::{InvitationRecord, NodeRecord},
+    },
 };
 
 /// The system records of one cluster at one point of its log. A replica takes them from its state, and clients and auditors from

@@ -11,8 +11,8 @@ use super::{
 use crate::{
     block::{BlockKey, BlockPublicKey},
     hash::sha256,
-    nodes::NodeRecord,
     position::NodeId,
+    system::nodes::NodeRecord,
 };
 
 /// The statement that a key stands for some principals until some time.

@@ -6,9 +6,9 @@ use prost::{Message, bytes::Bytes};
 
 use super::{error::HardeningError, public_key::AdminPublicKey};
 use crate::{
-    access::{Grant, OPERATOR, Role, covers_ledger, credential_id, validate_principal},
     hash::Hash,
     name::{ClusterId, LedgerName},
+    system::access::{Grant, OPERATOR, Role, covers_ledger, credential_id, validate_principal},
 };
 
 /// The key of the [`HardeningRecord`].

@@ -9,7 +9,7 @@ use prost::{Message as _, bytes::Bytes};
 
 use crate::{
     key::read_public_key,
-    nodes::{NodeRecord, SECRET_LEN},
+    system::nodes::{NodeRecord, SECRET_LEN},
 };
 
 const CONTEXT: &[u8] = b"quorate-registration/v1\n";

@@ -4,7 +4,7 @@ use base64::{Engine as _, prelude::BASE64_URL_SAFE_NO_PAD};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::{access::credential_id, hash::Hash, name::ClusterId, position::Micros};
+use crate::{hash::Hash, name::ClusterId, position::Micros, system::access::credential_id};
 
 const NOW_S: u64 = 1_790_000_000;
 const CLUSTER: ClusterId = ClusterId::new([7; 16]);

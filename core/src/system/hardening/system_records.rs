@@ -12,15 +12,17 @@ use super::{
     view::SystemView,
 };
 use crate::{
-    access::{
-        CREDENTIAL_PREFIX, CredentialRecord, LEDGER_PREFIX, PRINCIPAL_PREFIX, PrincipalRecord,
-        REVOCATION_PREFIX, RevocationRecord,
-    },
     hash::Hash,
-    login::{ISSUER_PREFIX, IssuerRecord, LOGIN_PREFIX},
     name::{ClusterId, ClusterOrigin},
-    nodes::{INVITATION_PREFIX, InvitationRecord, NODE_PREFIX, NodeRecord},
     position::NodeId,
+    system::{
+        access::{
+            CREDENTIAL_PREFIX, CredentialRecord, LEDGER_PREFIX, PRINCIPAL_PREFIX, PrincipalRecord,
+            REVOCATION_PREFIX, RevocationRecord,
+        },
+        login::{ISSUER_PREFIX, IssuerRecord, LOGIN_PREFIX},
+        nodes::{INVITATION_PREFIX, InvitationRecord, NODE_PREFIX, NodeRecord},
+    },
 };
 
 /// The latest revision of each system record, except those of logins and ledgers, which are many and carry no authority.
