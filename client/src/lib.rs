@@ -106,6 +106,7 @@ mod options;
 mod policy_files;
 mod random;
 mod read_set;
+pub mod report;
 mod rotation_checks;
 mod routing;
 mod session;

@@ -9,9 +9,8 @@
 //!
 //! What a command prints is a type beside its `run`. Golden tests there hold each document to the byte.
 
-use quorate_client::{
-    CertifiedCheckpoint, Entry, HistoryEntry, KeyState, LogIndex, Micros, OperationRecord, Read, Value,
-};
+pub(crate) use quorate_client::report::Checkpoint;
+use quorate_client::{Entry, HistoryEntry, KeyState, LogIndex, Micros, OperationRecord, Read, Value};
 use quorate_core::answer::{Absent, Contents, IncludedOperation, Reading};
 use quorate_core::entry::{OpKind, Operation as CoreOperation};
 use serde::Serialize;
@@ -119,37 +118,6 @@ impl Bytes {
 pub(crate) struct Attribute {
     pub(crate) name: String,
     pub(crate) value: String,
-}
-
-/// The certified checkpoint behind an answer.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(crate) struct Checkpoint {
-    pub(crate) origin: String,
-    pub(crate) size: String,
-    pub(crate) log_root: String,
-    pub(crate) cosigners: Vec<Cosignature>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(crate) struct Cosignature {
-    pub(crate) name: String,
-    pub(crate) time: String,
-}
-
-impl Checkpoint {
-    pub(crate) fn of(certified: &CertifiedCheckpoint) -> Self {
-        let checkpoint = certified.checkpoint();
-        let cosigners = certified.cosigners().map(|(key, secs)| (key.name(), secs));
-        let cosigners = cosigners.chain(certified.other_cosigners().map(|(key, secs)| (key.name(), secs)));
-        let cosigner =
-            |(name, secs): (&str, u64)| Cosignature { name: name.to_owned(), time: time::rfc3339_secs(secs) };
-        Self {
-            origin: checkpoint.origin.clone(),
-            size: checkpoint.size.to_string(),
-            log_root: checkpoint.root.to_string(),
-            cosigners: cosigners.map(cosigner).collect(),
-        }
-    }
 }
 
 /// What a key holds or held: the body of `value`, and the items of `scan`, `history`, `receipt` and `inspection`.
