@@ -23,6 +23,7 @@
 //! | name and number things | [`name`], [`position`] |
 //! | read a file that people have saved | [`text`] |
 //! | format keys and untrusted text for messages | [`display`] |
+//! | write the fields of a JSON report | [`report`] |
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 #![cfg_attr(
@@ -49,6 +50,7 @@ pub mod position;
 pub mod precondition;
 pub mod proof;
 pub mod receipt;
+pub mod report;
 pub mod seal;
 pub mod state_tree;
 pub mod system;

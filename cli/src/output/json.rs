@@ -13,9 +13,10 @@ pub(crate) use quorate_client::report::Checkpoint;
 use quorate_client::{Entry, HistoryEntry, KeyState, LogIndex, Micros, OperationRecord, Read, Value};
 use quorate_core::answer::{Absent, Contents, IncludedOperation, Reading};
 use quorate_core::entry::{OpKind, Operation as CoreOperation};
+pub(crate) use quorate_core::report::Bytes;
 use serde::Serialize;
 
-use super::{text, time, yaml};
+use super::{time, yaml};
 use crate::error::CliError;
 
 const SCHEMA: u32 = 1;
@@ -84,33 +85,6 @@ struct Remark<'a> {
 pub(super) fn remark_line(warning: bool, message: &str) -> String {
     line("remark", &Remark { warning, message })
         .map_or_else(|_| message.to_owned(), |text| text.trim_end().to_owned())
-}
-
-/// A key or a value.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Bytes {
-    Utf8(String),
-    /// Anything else, as standard base64.
-    Base64(String),
-}
-
-impl Bytes {
-    /// These bytes, as text if they are UTF-8.
-    pub(crate) fn of(bytes: &[u8]) -> Self {
-        match std::str::from_utf8(bytes) {
-            Ok(text) => Self::Utf8(text.to_owned()),
-            Err(_) => Self::Base64(text::base64(bytes)),
-        }
-    }
-
-    /// As much as fits into a table.
-    pub(crate) fn cell(&self) -> String {
-        match self {
-            Self::Utf8(text) => text::shorten(&text::line(text), 60),
-            Self::Base64(text) => text::shorten(&format!("base64:{text}"), 60),
-        }
-    }
 }
 
 /// A free attribute of a value.
