@@ -27,7 +27,7 @@ jobs:
       - name: Check that the tag names this version
         run: grep -qxF "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - run: git config --global safe.directory "$PWD" && GOBIN=/usr/local/bin go install helm.sh/helm/v4/cmd/helm@v4.2.1
-      - run: make setup dist dist-test
+      - run: make setup dist long NAME=dist
         env: {QUORATE_NO_SKIP: "1"}
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with: {name: dist, path: target/dist, compression-level: 0}

@@ -1,4 +1,4 @@
-# Generated from tools/monitoring by `make monitoring`.
+# Generated from tools/monitoring by `make generate`.
 groups:
   - name: quorate-critical
     rules:

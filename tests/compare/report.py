@@ -1,4 +1,4 @@
-"""The results of tests/compare/run as Markdown tables, and the formatting that other benchmarks share."""
+"""The results of tests/compare/etcd as Markdown tables, and the formatting that other benchmarks share."""
 
 import statistics
 from collections.abc import Sequence

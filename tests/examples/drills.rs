@@ -1,7 +1,7 @@
 //! The twelve tasks of an operator: `drills [NAME…]` does those with these names, or all of them (see
 //! [`quorate_tests::drills`]). The last line says how many statements of the product were compared with the truth.
 //!
-//! `make drills` runs it. It takes the binary of `QUORATE_BIN`, or the one beside it, and leaves nothing behind.
+//! `make long NAME=drills` runs it. It takes the binary of `QUORATE_BIN`, or the one beside it, and leaves nothing behind.
 
 use std::process::ExitCode;
 

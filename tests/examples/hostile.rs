@@ -1,7 +1,7 @@
 //! `hostile [--seconds N] [--seed N]`: hostile input against three nodes of its own (see [`quorate_tests::hostile`]).
 //!
-//! `make hostile` runs it for ten minutes. It takes the binary of `QUORATE_BIN`, or the one beside it, and ends all its nodes, also
-//! when it is interrupted. It fails if the honest client waited more than twice as long as usual.
+//! `make long NAME=hostile` runs it for ten minutes. It takes the binary of `QUORATE_BIN`, or the one beside it, and ends all its nodes,
+//! also when it is interrupted. It fails if the honest client waited more than twice as long as usual.
 
 use std::{process::ExitCode, time::Duration};
 

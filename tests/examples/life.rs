@@ -1,6 +1,6 @@
 //! The life of a cluster as one command: `life [--keys N] [--writers N] [--costs] [-o json]` (see [`quorate_tests::life`]).
 //!
-//! `make life` runs it with a million keys. It takes the binary of `QUORATE_BIN`, or the one beside it; it needs some
+//! `make long NAME=life` runs it with a million keys. It takes the binary of `QUORATE_BIN`, or the one beside it; it needs some
 //! 10 GB of disk and a few minutes, and leaves nothing behind, not even when it is interrupted. With `--costs` it only measures
 //! what a backup and a node that joins leave to the writers: ten million keys want some 50 GB and half an hour.
 

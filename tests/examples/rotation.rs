@@ -1,6 +1,6 @@
 //! Shows that rotating ledgers keeps disk use and memory flat, and fails if they grow (see [`quorate_tests::rotation`]).
 //!
-//! `make rotation` runs twelve rotations of 100,000 entries. It takes the binary of `QUORATE_BIN`, or the one beside it.
+//! `make long NAME=rotation` runs twelve rotations of 100,000 entries. It takes the binary of `QUORATE_BIN`, or the one beside it.
 
 use std::process::ExitCode;
 

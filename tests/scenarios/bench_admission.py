@@ -1,4 +1,4 @@
-"""Measures admission in a large, busy cluster. `make gate-figures` and tests/compare/growth run it."""
+"""Measures admission in a large, busy cluster. `tests/scenarios/run BINARY --bench` runs it if it is named."""
 
 import json
 import os

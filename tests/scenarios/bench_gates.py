@@ -1,4 +1,4 @@
-"""Measures the gates (docs/performance.md). It asserts no time, and only `make gate-figures` runs it."""
+"""Measures the gates (docs/performance.md). `tests/scenarios/run BINARY --bench` runs it if it is named."""
 
 import itertools
 import json

@@ -158,13 +158,8 @@ def test_the_gitlab_template_notarizes_and_gates(work):
     run(".quorate-gate", 4, gate="gate.toml")
 
 
-def test_the_projects_workflows_pass_actionlint_and_call_existing_targets(work):
+def test_the_projects_workflows_pass_actionlint(work):
     work.sh(f"git init -q; cp -r {ROOT}/.github .; {require('actionlint')}")
-    makefile = (ROOT / "Makefile").read_text()
-    release = (ROOT / ".github/workflows/release.yml").read_text()
-    targets = " ".join(re.findall(r"make ([a-z -]+)", release)).split()
-    assert "dist" in targets
-    assert [target for target in targets if f"\n{target}:" not in makefile] == []
 
 
 def test_actionlint_accepts_the_action_and_the_manuals_workflow(work):

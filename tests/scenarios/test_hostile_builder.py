@@ -1,6 +1,6 @@
 """A builder writes arbitrary legal values. A gateway and the notary's commands, each with 512 MiB, must cope.
 
-`make hostile-builder` runs it with several seeds, and with values up to every limit.
+`make long NAME=hostile-builder` runs it with several seeds, and with values up to every limit.
 """
 
 import hashlib

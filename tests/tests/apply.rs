@@ -270,7 +270,7 @@ fn an_interrupted_run_is_completed_by_the_next() {
     assert!(signed.contains("audit.trail.*"), "{signed}");
 }
 
-/// `make deployment-test` executes the page.
+/// `make long NAME=deployment` executes the page.
 #[test]
 fn the_deployment_guide_has_at_most_twelve_commands_and_a_valid_file() {
     let page =

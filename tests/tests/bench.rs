@@ -36,7 +36,7 @@ fn check(line: &str, run: &Value) {
 }
 
 #[test]
-#[ignore = "runs every workload, which suits the release build: make release-test"]
+#[ignore = "runs every workload, which suits the release build: `make long NAME=cluster`"]
 fn every_workload_gives_its_document() {
     let cluster = Cluster::start(3);
     let shell = Shell::of(&cluster);

@@ -86,7 +86,7 @@ async fn a_node_that_was_away_for_long_gets_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow, and the test of a snapshot that is cut kills the receiver too: make release-test"]
+#[ignore = "slow, and the test of a snapshot that is cut kills the receiver too: `make long NAME=cluster`"]
 async fn a_node_killed_while_it_receives_a_snapshot_ends_equal() {
     let mut cluster = Cluster::start_with(3, small_logs);
     let client = cluster.client("trust");

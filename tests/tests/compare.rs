@@ -28,7 +28,7 @@ fn script(name: &str, arguments: &[&str]) -> (bool, String) {
 }
 
 fn compare(arguments: &[&str]) -> (bool, String) {
-    script("run", arguments)
+    script("etcd", arguments)
 }
 
 /// Runs a program in Python that may import the scripts' modules. Its argument is the binary.
@@ -44,7 +44,7 @@ fn with_scripts(program: &str) {
 
 /// Every curve at its smallest, on real nodes: there are tables and pictures of all of them.
 #[test]
-#[ignore = "runs 13 benchmarks, which suit the release build: make release-test"]
+#[ignore = "runs 13 benchmarks, which suit the release build: `make long NAME=cluster`"]
 fn the_curves_are_drawn() {
     if !has_python() {
         return;

@@ -1,7 +1,7 @@
 //! Scans and histories are complete while writes go on. All pages together miss no key and no write, show the state of one
 //! moment, and contain exactly what was acknowledged.
 //!
-//! `QUORATE_TEST_KEYS` sets the number of keys (4,000); `make completeness` uses a million.
+//! `QUORATE_TEST_KEYS` sets the number of keys (4,000); `make long NAME=completeness` uses a million.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

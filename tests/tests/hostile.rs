@@ -1,4 +1,4 @@
-//! `make hostile` for a few seconds. The test fails if a node ends, hoards memory, or refuses an honest client, whatever the speed.
+//! `make long NAME=hostile` for a few seconds. The test fails if a node ends, hoards memory, or refuses an honest client, whatever the speed.
 
 use std::time::Duration;
 

@@ -100,7 +100,10 @@ fn a_real_immudb_is_imported_and_compared() {
     turn::wait();
     let programs = binary().ancestors().nth(2).unwrap().join("immudb");
     if !programs.join("immudb").exists() {
-        return skip("NO real immudb is imported: `make import` builds it, once", &["QUORATE_NEED_IMMUDB"]);
+        return skip(
+            "NO real immudb is imported: `make long NAME=import` builds it, once",
+            &["QUORATE_NEED_IMMUDB"],
+        );
     }
     if Command::new("python3").arg("--version").output().is_err() {
         return skip("Python is not installed: NO real immudb is imported", &[NO_SKIP]);

@@ -1,4 +1,4 @@
-//! `make life` with few keys. The test fails if anything is lost or answered wrongly, whatever the speed.
+//! `make long NAME=life` with few keys. The test fails if anything is lost or answered wrongly, whatever the speed.
 
 use quorate_tests::life::{Plan, Report, costs, live};
 
@@ -11,7 +11,7 @@ fn number(report: &Report, step: &str, fact: &str) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes minutes with the debug build: make release-test"]
+#[ignore = "takes minutes with the debug build: `make long NAME=cluster`"]
 async fn nothing_is_lost_in_a_life_of_joins_deaths_backups_and_a_restore() {
     let report = live(PLAN, true).await;
     let all = "the writers stop";
@@ -37,7 +37,7 @@ async fn nothing_is_lost_in_a_life_of_joins_deaths_backups_and_a_restore() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "a benchmark, which suits the release build: make release-test"]
+#[ignore = "a benchmark, which suits the release build: `make long NAME=cluster`"]
 async fn a_backup_and_a_join_are_measured_beside_writers() {
     let report = costs(PLAN, true).await;
     for step in ["a backup is made", "joins by snapshot"] {

@@ -94,7 +94,7 @@ async fn check_successor(new: &Cluster, history: &History, audit_directory: &str
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "creates thousands of ledgers and starts them on three nodes twice: make release-test"]
+#[ignore = "creates thousands of ledgers and starts them on three nodes twice: `make long NAME=cluster`"]
 async fn more_ledgers_than_one_transaction_holds_are_restored_and_recovered() {
     let ledgers = std::env::var("QUORATE_TEST_LEDGERS").map_or(4_200, |count| count.parse().unwrap());
     let begun = now();

@@ -1,4 +1,4 @@
-//! Two of the twelve tasks of an operator, in which nothing that the product says may be untrue. `make drills` does them all.
+//! Two of the twelve tasks of an operator, in which nothing that the product says may be untrue. `make long NAME=drills` does them all.
 
 use quorate_tests::{drills, turn};
 

@@ -187,7 +187,7 @@ async fn a_rolling_upgrade_loses_nothing_and_every_receipt_holds() {
     match is_older {
         true => println!("from {} to {}", old.display(), new.display()),
         false => quorate_tests::skip::skip(
-            "this release was upgraded to itself; `make upgrade-test` starts from the previous one",
+            "this release was upgraded to itself; `make long NAME=upgrade` starts from the previous one",
             &[],
         ),
     }

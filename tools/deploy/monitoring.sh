@@ -4,8 +4,8 @@ monitoring() {
   say "monitoring: deploy/monitoring"
   python3 -c 'import tomllib' 2>/dev/null || { skip "monitoring: there is no Python 3.11"; return; }
   tools/monitoring/generate.py "$quorate" "$work/generated" --tests
-  diff -ru -x prometheus.yml -x tests deploy/monitoring "$work/generated" || fail "deploy/monitoring is out of date: make monitoring"
-  cmp deploy/monitoring/alerts.yml deploy/kubernetes/chart/alerts.yml || fail "the chart's alerts are out of date: make monitoring"
+  diff -ru -x prometheus.yml -x tests deploy/monitoring "$work/generated" || fail "deploy/monitoring is out of date: run \`make generate\`"
+  cmp deploy/monitoring/alerts.yml deploy/kubernetes/chart/alerts.yml || fail "the chart's alerts are out of date: run \`make generate\`"
   local PATH="$PATH:$cache/prometheus/usr/bin"
   type prometheus promtool >/dev/null 2>&1 || monitoring_unpack || { skip "monitoring: there is no Prometheus"; return; }
   promtool check config deploy/monitoring/prometheus.yml || fail "the configuration or the rules"

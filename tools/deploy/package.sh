@@ -4,7 +4,7 @@
 # The one file of the release that matches a pattern.
 dist_file() {
   local found
-  found="$(compgen -G "${QUORATE_DIST:?run this with \`make dist-test\`}/$1")" && [ -f "$found" ] || fail "the release has not exactly one $1"
+  found="$(compgen -G "${QUORATE_DIST:?run this with \`make long NAME=dist\`}/$1")" && [ -f "$found" ] || fail "the release has not exactly one $1"
   echo "$found"
 }
 

@@ -65,7 +65,7 @@ def check_documented(name, page):
 
 def rules(alerts, metrics, manual):
     """The rule file. A string of JSON is one of YAML, too."""
-    lines = ["# Generated from tools/monitoring by `make monitoring`.", "groups:"]
+    lines = ["# Generated from tools/monitoring by `make generate`.", "groups:"]
     for severity, group in alerts.items():
         lines += [f"  - name: quorate-{severity}", "    rules:"]
         for name, alert in group.items():
@@ -186,7 +186,7 @@ def dashboard(name, sources, metrics):
     return {
         "uid": f"quorate-{name}",
         "title": f"Quorate: {name}",
-        "description": "Generated from tools/monitoring/dashboards.toml by `make monitoring`.",
+        "description": "Generated from tools/monitoring/dashboards.toml by `make generate`.",
         "tags": ["quorate"],
         "schemaVersion": 39,
         "time": {"from": "now-1h", "to": "now"},

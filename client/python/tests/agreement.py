@@ -1,4 +1,7 @@
-"""Every interface gives the same status for the same artifacts. It needs them all, so ``make agreement`` runs it."""
+"""Every interface gives the same status for the same artifacts.
+
+It needs them all, so ``make test-interop ONLY=agreement`` runs it.
+"""
 
 import contextlib
 import hashlib

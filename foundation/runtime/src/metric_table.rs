@@ -1,4 +1,4 @@
-//! Every metric: its kind and its meaning, which `/metrics` shows too. After a change, run `make monitoring`.
+//! Every metric: its kind and its meaning, which `/metrics` shows too. After a change, run `make generate`.
 
 use metrics::{Label, counter, describe_counter, describe_gauge, describe_histogram};
 

@@ -14,7 +14,7 @@ var Shared *Cluster
 // Main runs the tests of a package with a shared cluster, which the environment variables point to so that examples can run.
 func Main(m *testing.M, size int) {
 	if Binary() == "" {
-		fmt.Println("skipped: these tests need QUORATE_BIN, which `make go` sets")
+		fmt.Println("skipped: these tests need QUORATE_BIN, which `make test-interop ONLY=go` sets")
 		return
 	}
 	var suite suite

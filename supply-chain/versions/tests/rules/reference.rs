@@ -1,4 +1,4 @@
-//! Compares with the test data of other projects, which is not in this repository. `make version-references` runs these tests.
+//! Compares with the test data of other projects, which is not in this repository. CONTRIBUTING.md has the command.
 //!
 //! Each prints its counts and every difference, and fails on a difference that has no explanation here.
 

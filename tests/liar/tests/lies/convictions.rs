@@ -95,7 +95,7 @@ async fn a_convicted_leader_is_replaced_and_gets_no_vote_after_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "a benchmark: make conviction-bench"]
+#[ignore = "a benchmark: docs/reliability.md has the command"]
 async fn time_from_evidence_to_a_certified_write() {
     let mut times = Vec::new();
     for _ in 0..9 {

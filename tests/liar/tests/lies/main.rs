@@ -1,5 +1,5 @@
 //! Every row of docs/trust.md, "Tested attacks": real nodes, real keys, real client. The
-//! table is printed by `make lies`.
+//! table is printed by `make long NAME=lies`.
 
 mod administrators;
 mod backups;

@@ -19,7 +19,7 @@ use super::universe::{Actor, Fact, Key, Level, Name, PARTIES, SIGNERS, VIEWS, Vi
 use super::world::{LEDGER, World};
 
 const DEFAULT_CASES: u32 = 14;
-/// With `regressions`, its sequences must find the faults of `make planted-app-bugs`. Check that after changing the generator.
+/// With `regressions`, its sequences must find the faults of `make long NAME=planted-app-bugs`. Check that after changing the generator.
 const DEFAULT_SEED: u64 = 4;
 /// The artifacts whose approvals are counted.
 const APPROVED: [View; 2] = [View::File, View::Amd64Copy];

@@ -22,7 +22,7 @@ use crate::refusals::world::LEDGER;
 const DEFAULT_CASES: u32 = 4;
 /// A run with this many sequences must meet every situation that is counted. For shorter runs, `regressions` has the rare ones.
 const COMPLETE_CASES: usize = 100;
-/// With `regressions`, its sequences must find the faults of `make planted-app-bugs`. Check that after changing the generator.
+/// With `regressions`, its sequences must find the faults of `make long NAME=planted-app-bugs`. Check that after changing the generator.
 const DEFAULT_SEED: u64 = 3;
 
 /// One sequence in progress.
