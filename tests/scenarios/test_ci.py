@@ -177,5 +177,9 @@ def test_actionlint_accepts_the_action_and_the_manuals_workflow(work):
         work.sh(require("actionlint"), code)
     script = yaml.safe_load((ROOT / "deploy/gitlab/quorate.yml").read_text())[".quorate"]["script"][0]
     work.write("gitlab.sh", f"#!/bin/sh\n{script}".encode())
-    scripts = f"gitlab.sh action/run.sh {ROOT}/deploy/package-gates/quorate-gate {ROOT}/tools/package"
+    scripts = f"gitlab.sh action/run.sh {ROOT}/deploy/package-gates/quorate-gate {ROOT}/tools/{{package,objcopy}}"
     work.sh(f"{require('shellcheck')} {scripts}")
+
+
+def test_objcopy_finds_llvm_without_the_library_path_that_cargo_sets() -> None:
+    subprocess.run(["env", "-u", "LD_LIBRARY_PATH", ROOT / "tools/objcopy", "--version"], check=True)
