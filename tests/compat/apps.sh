@@ -1,12 +1,11 @@
 #!/bin/bash
 # What the applications of 756c345 store: a Sigstore log, an attestation, aliases of an untrust, a gate policy, events with a file position,
-# a SQL copy, an exported range, a dropped ledger and an encrypted backup. Also calls the JSON API as a program of that release would.
-#   apps.sh make  QUORATE FILE.tar.zst     stores it (needs cosign and age-keygen)
-#   apps.sh check QUORATE FILE.tar.zst     opens it with a later binary: all of it must be there, and continue (needs curl and jq)
+# a SQL copy, an exported range, a dropped ledger and an encrypted backup. It also calls the routes of routes.txt.
+# Usage: apps.sh QUORATE FILE.tar.zst
 # The keys in the file are for this test only. It listens on 127.0.0.1, ports 19500 to 19580.
 set -u
 ROUTES=$(dirname "$(readlink -f "$0")")/routes.txt
-VERB=$1; Q=$(readlink -f "$2"); T=$(readlink -m "$3"); W=$(mktemp -d); cd "$W" || exit 2
+Q=$(readlink -f "$1"); T=$(readlink -f "$2"); W=$(mktemp -d); cd "$W" || exit 2
 unset "${!QUORATE_@}" "${!XDG_@}"; export HOME=$W/home; mkdir home; STARTED=()
 trap 'kill "${STARTED[@]}" 2>/dev/null; wait 2>/dev/null; rm -rf "$W"' EXIT
 bad() { echo "BROKEN: $*"; exit 1; }
@@ -28,36 +27,6 @@ gateway() {
 }
 api() { local path=$1; shift; curl -fsS -H "Authorization: Bearer $(cat ci.key)" -H 'Content-Type: application/json' "$GATEWAY/v1/ledgers/default/$path" "$@"; }
 
-if [ "$VERB" = make ]; then
-  set -e
-  "$Q" init --name compat.example/three --node 1=127.0.0.1:19500:19501:19502 --node 2=127.0.0.1:19510:19511:19512 --node 3=127.0.0.1:19520:19521:19522 --out c -q > /dev/null
-  nodes
-  admin ledger create old; admin put order/1 archived -l old; admin ledger freeze old; admin ledger archive old --to archive
-  admin sigstore create --url $GATEWAY --out sigstore
-  admin access add gateway --role notary --ledger sigstore --out gateway.key
-  admin access add ci --role notary --ledger default --out ci.key; admin access grant ci --role reader --ledger sigstore
-  gateway
-  export COSIGN_PASSWORD=; cosign generate-key-pair; admin sigstore allow release --key cosign.pub
-  echo good > good; echo bad > bad; echo '{"builder":"example"}' > predicate.json
-  sign=(--yes --key cosign.key --signing-config sigstore/signing_config.json --trusted-root sigstore/trusted_root.json)
-  cosign sign-blob good --bundle good.sigstore.json "${sign[@]}"
-  cosign attest-blob good --predicate predicate.json --type https://example.org/built --bundle built.sigstore.json "${sign[@]}"
-  ci attest built.sigstore.json
-  echo '{"bomFormat":"CycloneDX","specVersion":"1.6","version":1,"components":[{"type":"library","name":"left","version":"1.0-1","purl":"pkg:deb/debian/left@1.0-1?epoch=1"}]}' > bad.cdx.json
-  ci notarize good; ci notarize bad --sbom bad.cdx.json; ci untrust pkg:deb/debian/left@1:1.0-1
-  printf '[approvals]\ncount = 2\nauthors = ["ci"]\nsigstore = ["release"]\n[[attestations]]\ntype = "https://example.org/built"\nsigners = ["release"]\n' > strict.toml
-  echo 'components = "check"' > plain.toml
-  for i in $(seq 50); do echo "{\"n\":$i}"; done > app.log; ci append --stream app --file app.log --source app
-  ci sql "CREATE INDEX by_n ON operations (json ->> 'n')"
-  ci export --since 2020-01-01 --out range.csv
-  admin ledger drop old --archive archive --i-understand old
-  age-keygen -o age.key; age-keygen -y age.key > recipients; admin backup create --to backup --recipients-file recipients
-  kill -9 "${STARTED[@]}"; wait 2> /dev/null || true
-  find c -name 'LOG*' -path '*/state/*' -delete; rm -rf log-* cosign.key home/.sigstore
-  tar -cS . | zstd -q -12 > "$T"; echo "made: $(stat -c %s "$T") bytes"
-  exit
-fi
-
 zstd -dc "$T" | tar x; nodes; gateway
 ci authenticate good --bundle good.sigstore.json --bundle-signer release > /dev/null || bad "the cosign bundle"
 [ "$(curl -fs $GATEWAY/api/v2/checkpoint | sed -n 2p)" = 2 ] || bad "the Sigstore log's checkpoint"
@@ -65,13 +34,13 @@ ci authenticate good --gate strict.toml > /dev/null || bad "approvals and the at
 ci authenticate bad --gate plain.toml > /dev/null 2>&1; [ $? = 4 ] || bad "an untrusted component"
 echo '{"n":51}' >> app.log; ci append --stream app --file app.log --source app > /dev/null || bad "the file position"
 [ "$(ci events --stream app --raw)" = "$(cat app.log)" ] || bad "the events"
-[ "$(ci sql "SELECT sum(json ->> 'n') AS s FROM events WHERE stream = 'app'" --format jsonl | jq .s)" = 1326 ] || bad "the SQL copy"
+[ "$(ci sql "SELECT sum(json ->> 'n') AS s FROM events WHERE stream = 'app'" -o jsonl | jq .s)" = 1326 ] || bad "the SQL copy"
 ci sql "SELECT name FROM sqlite_master" | grep -q by_n || bad "the user's index in the SQL copy"
 ci sql --verify > /dev/null || bad "verifying the SQL copy"
 "$Q" verify --range range.csv --policy c/client/default.policy -q > /dev/null || bad "the exported range"
 [ "$(admin get order/1 -l old --archive archive --raw)" = archived ] || bad "the dropped ledger"
 admin backup verify backup --identity age.key > /dev/null || bad "the encrypted backup"
-admin backup create --to backup --recipients-file recipients > /dev/null || bad "the encrypted backup is not continued"
+admin backup create --out backup --recipients-file recipients > /dev/null || bad "the encrypted backup is not continued"
 api keys/orders/17 -X PUT -d '{"value":"paid"}' > /dev/null && [ "$(api keys/orders/17 | jq -r .value.utf8)" = paid ] || bad "put and get over HTTP"
 [ "$(api authenticate -d "{\"artifacts\":[{\"id\":\"sha256:$(sha256sum < good | cut -c-64)\"}]}" | jq .passed)" = true ] || bad "authenticate over HTTP"
 admin access grant anonymous --role verifier --ledger default > /dev/null || bad "making a ledger public"

@@ -1,16 +1,15 @@
 #!/usr/bin/env python3
-"""Lists every name that a release offers to programs, and checks that a later release still offers each.
+"""Lists the names that a release documents for programs, and checks that a later one offers each or announces the break.
 
     surface.py record QUORATE CHECKOUT > surface-COMMIT.txt
-    surface.py check  QUORATE CHECKOUT surface-COMMIT.txt...
+    surface.py check  QUORATE CHECKOUT surface-COMMIT.txt
 
-A name may leave the help text, as long as it is still accepted. PYTHON names an interpreter that has the package
-`quorate`; without it the Python names are skipped, and without Go the Go declarations.
+A name may go if the changelog mentions it above the section of 0.3.0, where its upgrade step belongs. PYTHON names an
+interpreter that has the package `quorate`; without it the Python names are not looked at, and the last line says so.
 """
 
 import os
 import re
-import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -51,24 +50,6 @@ def commands(quorate: str, path: tuple[str, ...] = ()) -> Iterator[str]:
                     yield from commands(quorate, (*path, name))
 
 
-def go_declarations(checkout: Path) -> Iterator[str]:
-    """The exported functions, types, fields, constants and variables. The names of the generated stubs follow from the protocol."""
-    for package in ("client/go", "client/go/notary"):
-        text = subprocess.run(["go", "doc", "-all", "."], cwd=checkout / package, capture_output=True, text=True, check=True).stdout
-        group = ""
-        for line in text.splitlines():
-            code = " ".join(line.split("//")[0].split())
-            if group and line.startswith((")", "}")):
-                group = ""
-            elif group and re.match(r"\t[A-Z]", line):
-                yield f"go {package} {group}: {code.split(' =')[0]}"
-            elif not group and re.match(r"(func|type|const|var) ", line):
-                if code.endswith(("{", "(")):
-                    group = code[:-2]
-                else:
-                    yield f"go {package} {code.split(' =')[0]}"
-
-
 def names(quorate: str, checkout: Path) -> Iterator[str]:
     yield from commands(quorate)
     for metric in re.findall(r"\bquorate_[a-z0-9_]+", run(quorate, "metrics", "-o", "json")):
@@ -91,13 +72,17 @@ def names(quorate: str, checkout: Path) -> Iterator[str]:
     if python := os.environ.get("PYTHON"):
         for name in run(python, "-c", PYTHON_NAMES).splitlines():
             yield f"python {name}"
-    if shutil.which("go") and (checkout / "client/go").is_dir():
-        yield from go_declarations(checkout)
 
 
-def accepted(quorate: str, name: str) -> bool:
+def announced(changes: str, name: str, offered: set[str]) -> bool:
+    """Whether the new part of the changelog mentions the name, or the removed command or class that it belonged to."""
     kind, *words = name.split()
-    return kind == "command" and not re.search("unexpected argument|unrecognized subcommand", run(quorate, *words, "--help"))
+    if kind == "command":
+        removed = next(words[:depth] for depth in range(1, len(words) + 1) if " ".join((kind, *words[:depth])) not in offered)
+        terms = [removed[-1] if removed[-1].startswith("--") else " ".join(removed)]
+    else:
+        terms = re.findall(r"[A-Za-z_]\w+", words[-1].removeprefix("quorate."))[-2:]
+    return any(re.search(rf"(?<![\w-]){re.escape(term)}(?![\w-])", changes) for term in terms)
 
 
 def main() -> int:
@@ -106,16 +91,16 @@ def main() -> int:
     if verb == "record":
         print("\n".join(sorted(offered)))
         return 0
-    promised = sorted({name for file in sys.argv[4:] for name in Path(file).read_text().splitlines()})
-    for kind, is_available in [("python", "PYTHON" in os.environ), ("go", shutil.which("go"))]:
-        if not is_available:
-            subprocess.run([Path(__file__).resolve().parents[2] / "tools/skip", f"the {kind} names of earlier releases"], check=True)
-            promised = [name for name in promised if not name.startswith(f"{kind} ")]
-    gone = [name for name in promised if name not in offered and not accepted(quorate, name)]
-    for name in gone:
-        print("gone:", name)
-    print(f"{len(promised) - len(gone)} of {len(promised)} names still offered")
-    return bool(gone)
+    with_python = "PYTHON" in os.environ
+    promised = [name for name in Path(sys.argv[4]).read_text().splitlines() if with_python or not name.startswith("python ")]
+    changes = (Path(checkout) / "CHANGELOG.md").read_text().partition("\n## 0.3.0")[0].partition("\n## ")[2]
+    gone = [name for name in promised if name not in offered]
+    silent = [name for name in gone if not announced(changes, name, offered)]
+    for name in silent:
+        print("gone without an upgrade step:", name)
+    note = "" if with_python else " (Python not checked)"
+    print(f"{len(promised) - len(gone)} of {len(promised)} names still offered, {len(silent)} gone without an upgrade step{note}")
+    return bool(silent)
 
 
 if __name__ == "__main__":

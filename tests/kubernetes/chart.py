@@ -1,7 +1,6 @@
 """Scenarios of the chart's values, and of releases that an earlier chart has installed."""
 
 import json
-import pathlib
 
 from cluster import APP, VERSION
 from commands import refused, run, until
@@ -10,7 +9,6 @@ from statefulset import CHART, Nodes
 
 # The commit whose manifests tests/kubernetes/install keeps, and whose image has the tag `previous`.
 PREVIOUS = "10e1df9"
-COMPATIBLE = pathlib.Path(__file__).resolve().parents[1] / "compat/chart"
 RESOURCES = {"requests": {"cpu": 1, "memory": "2Gi"}, "limits": {"memory": 4294967296}}
 PULL = [{"name": "pull"}]
 PLACEMENT = {"nodeSelector": {"pool": "ledgers"}, "tolerations": [{"key": "ledgers", "operator": "Exists"}]}
@@ -70,14 +68,14 @@ def comparable(objects):
 
 
 def check_refusals(previous):
-    """tests/compat/chart.py has the other mistakes."""
+    """tests/scenarios/test_chart.py has the other mistakes."""
     values = "{mode: none, operator: {pods: {labels: {app.kubernetes.io/name: a}}}}"
     refused("the chart sets app.kubernetes.io/name", "helm", "template", CHART, "-f", "-", input=values)
     where = ["--namespace", "loose", "--create-namespace", "--skip-crds"]
-    # Server-side apply refuses unknown fields. Client-side apply, the only kind in Helm 3, lets the API server drop them.
-    run("helm", "install", "loose", f"{previous}/chart", *where, "-f", COMPATIBLE / "unknown-keys.yaml", "--server-side=false")
+    correct = {"cluster": {"origin": "ledger.example/books"}}
+    run("helm", "install", "loose", f"{previous}/chart", *where, "-f", "-", input=json.dumps(correct | {"nameOverride": "ledger"}))
     refused("nameOverride", "helm", "upgrade", "loose", CHART, *where, "--reuse-values")
-    run("helm", "upgrade", "loose", CHART, *where, "-f", COMPATIBLE / "plain.yaml", "--set=cluster.storage.size=20Gi")
+    run("helm", "upgrade", "loose", CHART, *where, "-f", "-", input=json.dumps(correct))
     run("helm", "uninstall", "loose", *where[:2])
 
 

@@ -135,8 +135,8 @@ fn every_package_takes_the_lints_of_its_workspace() {
         .filter(|(_, text)| !text.contains("[lints]\nworkspace = true"))
         .map(|(path, _)| path)
         .collect();
-    // These need unsafe code, or stand for a user's program.
-    let expected = ["jepsen/simulation/system-calls", "node/allocator", "tests/compat/sdk"];
+    // These need unsafe code.
+    let expected = ["jepsen/simulation/system-calls", "node/allocator"];
     assert_eq!(others, expected.map(|directory| format!("{directory}/Cargo.toml")));
 }
 
