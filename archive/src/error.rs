@@ -2,6 +2,7 @@
 
 use std::{io, path::PathBuf};
 
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_core::{name::LedgerName, policy::PolicyError, position::LogIndex, position::TreeSize};
 
 /// An archive was refused, or a disk failed. A refusal changes nothing.
@@ -102,6 +103,33 @@ impl ArchiveError {
                 | Self::Encrypted { .. }
                 | Self::OtherRecipients { .. }
         )
+    }
+}
+
+impl Diagnose for ArchiveError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::Io { .. } => Kind::File.diagnosis(),
+            Self::Absent { .. } => Kind::File.advise("check the path, and that its file system is mounted"),
+            Self::Busy { .. } | Self::Behind { .. } => Kind::Failed.diagnosis(),
+            Self::NotAnArchive { .. } | Self::OtherCluster { .. } => Kind::Invalid.diagnosis(),
+            Self::Encrypted { .. } => {
+                Kind::Invalid.advise("give --identity FILE, with the secret key of one of its recipients")
+            }
+            Self::OtherRecipients { .. } => Kind::Invalid.advise(
+                "give the same --recipient options in every run; to change them, start a new backup in an empty place",
+            ),
+            Self::Policy { .. } => Kind::Unverified.advise(
+                "a backup needs the policy of its own cluster; `quorate policy show` shows whose signatures yours requires",
+            ),
+            Self::File { .. }
+            | Self::Entry { .. }
+            | Self::Ledger { .. }
+            | Self::Incomplete { .. }
+            | Self::OtherHistory { .. } => Kind::Unverified.advise(
+                "do not restore this backup or add to it: use another copy, and keep this one for examination",
+            ),
+        }
     }
 }
 

@@ -17,11 +17,11 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use quorate_archive::ArchiveError;
 use quorate_archive_s3::BucketError;
-use quorate_client::{Changes, Error as ClientError, Outcome};
+use quorate_client::{Changes, Error as ClientError};
 use quorate_cluster::node_client::NodeClientError;
 use quorate_core::evidence::Evidence;
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_core::policy::PolicyFileError;
 use quorate_core::position::Micros;
 use quorate_core::receipt::ReceiptError;
@@ -87,13 +87,27 @@ impl Exit {
     }
 }
 
+impl From<Kind> for Exit {
+    fn from(kind: Kind) -> Self {
+        match kind {
+            Kind::File | Kind::Denied | Kind::Conflict | Kind::Failed => Self::Error,
+            Kind::Invalid | Kind::Config => Self::Usage,
+            Kind::Unavailable => Self::Unavailable,
+            Kind::NotFound | Kind::Refused => Self::NotFound,
+            Kind::Frozen => Self::Frozen,
+            Kind::Unverified => Self::Unverified,
+        }
+    }
+}
+
 /// Why a command failed. The message says what and why; [`CliError::exit`] says what to try next.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CliError {
     #[error("{message}")]
     Message { exit: Exit, message: String, next: Option<String> },
+    /// An error of a library, which states its own kind, reason and next step.
     #[error(transparent)]
-    Client(Box<ClientError>),
+    Diagnosed(Box<dyn Diagnose>),
     #[error("cannot {action} {}: {source}", path.display())]
     Io { action: &'static str, path: PathBuf, source: io::Error },
     #[error("policy {}: {source}", path.display())]
@@ -103,8 +117,6 @@ pub(crate) enum CliError {
     /// A proof is cosigned by nodes that the policy does not know.
     #[error("{0}")]
     UnknownSigners(String),
-    #[error(transparent)]
-    Archive(#[from] ArchiveError),
     /// An error after some of the work was done.
     #[error("{source}; {done}")]
     Partly { done: String, source: Box<CliError>, next: String },
@@ -125,11 +137,19 @@ pub(crate) enum CliError {
 pub(crate) const RECONCILE: &str = "give this range to the cluster's administrators, who reapply lost untrusts and erasures with `quorate backup \
     reconcile` and finish with `quorate backup accept` (docs/operations/restore.md)";
 
-impl From<ClientError> for CliError {
-    fn from(error: ClientError) -> Self {
-        Self::Client(Box::new(error))
-    }
+/// Lets `?` convert errors that implement [`Diagnose`]: `crate::error::diagnosed!(quorate_notary::Error);`.
+macro_rules! diagnosed {
+    ($($error:ty),+ $(,)?) => {$(
+        impl From<$error> for $crate::error::CliError {
+            fn from(error: $error) -> Self {
+                Self::Diagnosed(Box::new(error))
+            }
+        }
+    )+};
 }
+pub(crate) use diagnosed;
+
+diagnosed!(ClientError, quorate_client::files::FileError, quorate_archive::ArchiveError);
 
 impl From<NodeClientError> for CliError {
     fn from(error: NodeClientError) -> Self {
@@ -209,12 +229,19 @@ impl CliError {
         Self::AfterChanges(Box::new(Self::Partly { done, next, source: Box::new(self) }))
     }
 
+    /// The error of the client, if that is all that this error is.
+    pub(crate) fn client(&self) -> Option<&ClientError> {
+        match self {
+            Self::Diagnosed(error) => error.diagnose().cause(),
+            _ => None,
+        }
+    }
+
     /// The portable evidence that the error carries and that is not kept in a file yet.
     pub(crate) fn evidence(&self) -> Option<&Evidence> {
         match self {
-            Self::Client(error) => error.evidence(),
             Self::Partly { source, .. } | Self::Explained { source, .. } => source.evidence(),
-            _ => None,
+            error => error.client()?.evidence(),
         }
     }
 
@@ -227,25 +254,17 @@ impl CliError {
             }
             Self::AfterChanges(source) => return source.exit(),
             Self::Proven { source, file } => return (source.exit().0, Some(evidence_advice(file))),
-            Self::Client(error) => client_advice(error),
+            Self::Diagnosed(error) => return exit_of(error.diagnose()),
+            Self::Receipt { source, .. } => return exit_of(source.diagnose()),
             Self::Policy { .. } => {
                 (Exit::Usage, "ask the sender of the file for a new one (`quorate policy export` writes it)")
             }
-            Self::Receipt { source: ReceiptError::Policy(_), .. } => (
-                Exit::Unverified,
-                "a receipt needs the policy of its own ledger; `quorate policy show` shows which logs and keys yours has",
-            ),
-            Self::Receipt { .. } => (
-                Exit::Unverified,
-                "the file was changed or truncated, or is not a receipt: get it again from where it came from",
-            ),
             Self::UnknownSigners(_) => (
                 Exit::Unverified,
                 "if nodes were replaced, ask the sender to run `quorate policy membership` on this proof, and put the file that it \
                  writes beside the proof; a forgery can look the same, so keep your policy, and do not rely on \
                  the proof until it verifies (docs/membership-file.md)",
             ),
-            Self::Archive(error) => archive_advice(error),
             Self::Io { .. } => (Exit::Error, ""),
             Self::ReaderGone => (Exit::Done, ""),
         };
@@ -258,27 +277,24 @@ impl CliError {
             Self::Partly { source, .. } | Self::Proven { source, .. } | Self::AfterChanges(source) => {
                 source.reason()
             }
-            Self::Client(error) => client_reason(error),
+            Self::Diagnosed(error) => error.diagnose().reason,
             Self::UnknownSigners(_) => "unknown_signers",
-            Self::Io { .. } | Self::Archive(ArchiveError::Io { .. } | ArchiveError::Absent { .. }) => "file",
+            Self::Io { .. } => "file",
             error => error.exit().0.reason(),
         }
     }
 
     /// The message with its causes, each of them once.
     pub(crate) fn full_message(&self) -> String {
-        let mut text = match self {
-            Self::Client(error) if let Some(difference) = clock_difference(error) => {
+        let mut text = match self.client() {
+            Some(error) if let Some(difference) = clock_difference(error) => {
                 format!("nothing was written: {difference}")
             }
             // A node's message names the field itself.
-            Self::Client(error) => match error.as_ref() {
-                ClientError::InvalidArgument { field, message } if message.starts_with(field.as_str()) => {
-                    message.clone()
-                }
-                error => error.to_string(),
-            },
-            error => error.to_string(),
+            Some(ClientError::InvalidArgument { field, message }) if message.starts_with(field.as_str()) => {
+                message.clone()
+            }
+            _ => self.to_string(),
         };
         let mut cause = std::error::Error::source(self);
         while let Some(error) = cause {
@@ -302,39 +318,12 @@ pub(crate) fn evidence_advice(file: &Path) -> String {
     )
 }
 
-fn archive_advice(error: &ArchiveError) -> (Exit, &'static str) {
-    match error {
-        ArchiveError::NotAnArchive { .. } | ArchiveError::OtherCluster { .. } => (Exit::Usage, ""),
-        ArchiveError::Io { .. } | ArchiveError::Busy { .. } | ArchiveError::Behind { .. } => {
-            (Exit::Error, "")
-        }
-        ArchiveError::Encrypted { .. } => {
-            (Exit::Usage, "give --identity FILE, with the secret key of one of its recipients")
-        }
-        ArchiveError::OtherRecipients { .. } => (
-            Exit::Usage,
-            "give the same --recipient options in every run; to change them, start a new backup in an empty place",
-        ),
-        ArchiveError::Absent { .. } => (Exit::Error, "check the path, and that its file system is mounted"),
-        ArchiveError::Policy { .. } => (
-            Exit::Unverified,
-            "a backup needs the policy of its own cluster; `quorate policy show` shows whose signatures yours requires",
-        ),
-        _ => (
-            Exit::Unverified,
-            "do not restore this backup or add to it: use another copy, and keep this one for examination",
-        ),
-    }
+fn exit_of(diagnosis: Diagnosis<'_>) -> (Exit, Option<String>) {
+    (diagnosis.kind.into(), diagnosis.next)
 }
-
-/// The reasons by which a node refuses a position beyond the end of the log.
-const BEYOND_END: [&str; 3] = ["out_of_range", "index_beyond_end", "size_beyond_end"];
 
 /// The time until which a write is valid, which the client library adds by this machine's clock.
 const NOT_AFTER: &str = "not_after";
-
-/// Why a write was rejected that needs an earlier one.
-const NOT_WRITTEN: [&str; 2] = ["delete_of_absent", "erase_of_unknown"];
 
 /// How far this machine's clock is off, if a write was refused because the time it carries does not fit the cluster's.
 /// The node says in words what time it is there: the last number of microseconds.
@@ -346,155 +335,6 @@ fn clock_difference(error: &ClientError) -> Option<String> {
     };
     let (before, _) = message.rsplit_once(" µs")?;
     clock_skew::difference(Micros::new(before.rsplit(' ').next()?.parse().ok()?))
-}
-
-fn client_reason(error: &ClientError) -> &str {
-    match error {
-        ClientError::Unavailable { outcome: Outcome::Unknown, .. } => "outcome_unknown",
-        ClientError::Rejected(why) => &why.reason,
-        ClientError::NotFound { reason, .. } if !reason.is_empty() => reason,
-        ClientError::IdempotencyKeyReused { .. } => "idempotency_key_reused",
-        ClientError::InvalidArgument { .. } => "invalid_argument",
-        ClientError::Denied { .. } => error.denial().unwrap_or_default(),
-        ClientError::Server { .. } => "node_failed",
-        ClientError::NotAgreed { .. } => "not_agreed",
-        ClientError::TrustStore(_) => "trust_store",
-        error => client_advice(error).0.reason(),
-    }
-}
-
-/// What to try when no node answered. `last` is why the last one did not.
-fn unavailable_advice(outcome: Outcome, last: &str) -> &'static str {
-    match outcome {
-        _ if last.contains("certificate not valid yet") => {
-            "correct the clock of this machine: according to it, the nodes' certificates are not valid yet"
-        }
-        _ if last.contains("certificate expired") => {
-            "if the clock of this machine is right, the nodes' certificates have to be renewed \
-             (docs/operations/runbook/certificate-expired.md)"
-        }
-        Outcome::Unknown => {
-            "`quorate status` shows which nodes respond; then repeat the command with the same --idempotency-key"
-        }
-        Outcome::NotDone => "`quorate status` shows which nodes respond; repeating the command is safe",
-    }
-}
-
-/// What to try when a call is not allowed, by the reason of the node.
-fn denied_advice(reason: &str) -> &'static str {
-    match reason {
-        "operator_only" => {
-            "repeat it with --cert operator/operator.crt --cert-key operator/operator.key, from the directory that `quorate \
-             init` or `quorate dev` created"
-        }
-        "unauthenticated" => {
-            "`quorate login` saves an API key, which an administrator creates with `quorate access add`; or use the \
-             certificate that `quorate init` created (--cert client/client.crt --cert-key client/client.key)"
-        }
-        "not_permitted" => {
-            "ask an administrator for the role: `quorate access grant NAME --role ROLE --ledger LEDGER` gives it"
-        }
-        "system_ledger" => "`quorate ledger list` lists the ledgers",
-        "login_refused" => "docs/operations/jobs.md says what to do about it",
-        _ => "",
-    }
-}
-
-/// What to try when a write needs more authority than a build or a login has.
-fn authority_advice(error: &ClientError) -> Option<&'static str> {
-    if error.is_sealed() {
-        Some(
-            "the role builder can only add records and documents; ask a notary or an administrator to make this change",
-        )
-    } else if error.needs_amendment() {
-        Some(
-            "record an artifact again with `quorate notarize`; for other data, use a new key or the role writer",
-        )
-    } else if error.needs_signature() {
-        Some("repeat it with a credential that can sign this change; docs/operations/hardening.md lists them")
-    } else {
-        None
-    }
-}
-
-const LEDGERS: &str = "`quorate ledger list` lists the ledgers; `quorate ledger create NAME` creates one";
-
-/// The advice for a command that reads one ledger, and was given the name of a rotated trail.
-const ROTATED: &str = "`quorate events` and `quorate sql` read the whole trail; `quorate trail show NAME` lists its ledgers, \
-    of which --ledger selects a later one, and --single-ledger the first";
-
-/// The exit code for an error of the client, and what to try next.
-fn client_advice(error: &ClientError) -> (Exit, &'static str) {
-    const DROPPED: &str =
-        "get, history, scan, tx, events and export read it from its archive; nothing can change it";
-    const CLOCKS: &str = "`quorate doctor` compares this machine's clock with those of the nodes; set the one that is \
-                          wrong, then repeat the command";
-    match error {
-        ClientError::Unavailable { outcome, last, .. } => {
-            (Exit::Unavailable, unavailable_advice(*outcome, last))
-        }
-        ClientError::Rejected(why) if why.reason == "unknown_ledger" => (Exit::NotFound, LEDGERS),
-        error if error.is_dropped() => (Exit::Frozen, DROPPED),
-        error if error.is_rotated() => (Exit::Usage, ROTATED),
-        error if let Some(next) = authority_advice(error) => (Exit::Error, next),
-        error if error.is_missing_from_archive() => (
-            Exit::Error,
-            "`quorate ledger verify LOCATION` checks that an erasure accounts for every missing value",
-        ),
-        ClientError::Rejected(why) if why.reason == "archive_unreadable" => (
-            Exit::Error,
-            "if the archive has moved, give --archive LOCATION; if it is encrypted, --identity FILE",
-        ),
-        ClientError::Rejected(why) if why.precondition.is_some() => {
-            (Exit::Error, "`quorate history KEY` shows what was written; review it before you retry")
-        }
-        ClientError::Rejected(why) if NOT_WRITTEN.contains(&why.reason.as_str()) => {
-            (Exit::NotFound, "`quorate history KEY` shows what was written")
-        }
-        ClientError::Rejected(why) if why.reason == "freeze_changed" => {
-            (Exit::Error, "`quorate ledger show NAME` shows its current state; review it before you retry")
-        }
-        ClientError::Rejected(why) if why.field == NOT_AFTER => (Exit::Error, CLOCKS),
-        ClientError::Rejected(_) => (Exit::Error, ""),
-        ClientError::Frozen { .. } => (
-            Exit::Frozen,
-            "this ledger can still be read and verified; `quorate ledger list` shows which ledgers accept writes",
-        ),
-        ClientError::IdempotencyKeyReused { .. } => {
-            (Exit::Error, "`quorate tx --idempotency-key KEY` shows the transaction that the key belongs to")
-        }
-        ClientError::InvalidArgument { field, .. } if field == NOT_AFTER => (Exit::Usage, CLOCKS),
-        ClientError::InvalidArgument { .. } => (Exit::Usage, ""),
-        ClientError::NotFound { reason, .. } if reason == "unknown_ledger" => (Exit::NotFound, LEDGERS),
-        ClientError::NotFound { reason, .. } if BEYOND_END.contains(&reason.as_str()) => {
-            (Exit::NotFound, "`quorate checkpoint` shows the size of the log; the last index is one less")
-        }
-        ClientError::NotFound { reason, .. } if reason == "not_a_transaction" => {
-            (Exit::NotFound, "the leaf at that index ends a block; try the index before it")
-        }
-        ClientError::NotFound { reason, .. } if reason == "unknown_request" => (
-            Exit::NotFound,
-            "give the --idempotency-key of the write, and --author if another principal sent it",
-        ),
-        ClientError::NotFound { .. } => (Exit::NotFound, ""),
-        ClientError::Denied { message } if message.contains("`quorate hardening ") => (Exit::Error, ""),
-        ClientError::Denied { .. } => (Exit::Error, denied_advice(error.denial().unwrap_or_default())),
-        ClientError::Server { .. } => {
-            (Exit::Error, "`quorate status` shows the state of each node; the node's log says more")
-        }
-        ClientError::Untrusted { what, .. } if what.is_stale() => (Exit::Unverified, "run `quorate doctor`"),
-        ClientError::Untrusted { what, .. } if what.is_weaker_set() => (Exit::Unverified, ""),
-        ClientError::Untrusted { .. } => (
-            Exit::Unverified,
-            "do not repeat it until it is explained: keep this message, and compare `quorate status` and \
-             `quorate checkpoint --single-node` of each endpoint",
-        ),
-        ClientError::NotAgreed { .. } => {
-            (Exit::Unavailable, "`quorate status` shows which nodes are behind or do not respond")
-        }
-        ClientError::TrustStore(_) => (Exit::Error, "--trust-dir sets the directory of the trust store"),
-        ClientError::Config(_) => (Exit::Usage, "`quorate context show` shows the settings in use"),
-    }
 }
 
 #[cfg(test)]

@@ -122,12 +122,11 @@ fn explain(global: &Global, error: CliError) -> CliError {
 /// How the last attempt failed, if no node answered.
 fn last_failure(error: &CliError) -> Option<&str> {
     match error {
-        CliError::Client(client) => match client.as_ref() {
+        CliError::Partly { source, .. } => last_failure(source),
+        error => match error.client()? {
             Error::Unavailable { last, .. } => Some(last),
             _ => None,
         },
-        CliError::Partly { source, .. } => last_failure(source),
-        _ => None,
     }
 }
 

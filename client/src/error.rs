@@ -299,13 +299,13 @@ pub enum ConfigError {
 /// The reason of a denial for which the replica, or whoever is on the way to it, names none.
 const DENIED: &str = "denied";
 
-const DROPPED: &str = "ledger_dropped";
-const MISSING_FROM_ARCHIVE: &str = "archive_lacks_value";
-const ROTATED: &str = "trail_rotated";
-const SEALED: &str = "sealed";
-const AMENDMENT_REQUIRED: &str = "amendment_required";
+pub(crate) const DROPPED: &str = "ledger_dropped";
+pub(crate) const MISSING_FROM_ARCHIVE: &str = "archive_lacks_value";
+pub(crate) const ROTATED: &str = "trail_rotated";
+pub(crate) const SEALED: &str = "sealed";
+pub(crate) const AMENDMENT_REQUIRED: &str = "amendment_required";
 /// The reason with which a hardened cluster rejects an unsigned call.
-const SIGNATURE_REQUIRED: &str = "admin_signature_required";
+pub(crate) const SIGNATURE_REQUIRED: &str = "admin_signature_required";
 
 impl Error {
     /// Whether the call failed because its ledger was dropped. The message says where the archive is, and
@@ -347,6 +347,11 @@ impl Error {
     #[must_use]
     pub fn needs_signature(&self) -> bool {
         self.is_rejection(SIGNATURE_REQUIRED)
+    }
+
+    /// Whether a write needs more authority than the caller's role or credential has, so that repeating it cannot help.
+    pub fn lacks_authority(&self) -> bool {
+        self.is_sealed() || self.needs_amendment() || self.needs_signature()
     }
 
     pub(crate) fn dropped(ledger: &DroppedLedger) -> Self {

@@ -9,6 +9,7 @@ use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use quorate_base::files::{Draft, Readers};
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_core::text::{self, NotUtf8};
 use zeroize::Zeroizing;
 
@@ -57,6 +58,21 @@ impl FileError {
     pub fn io(action: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
         let path = path.into();
         move |source| Self::Io { action, path, source }
+    }
+}
+
+impl Diagnose for FileError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        let diagnosis = match self {
+            Self::Io { .. } => Kind::File.diagnosis(),
+            Self::ValueTooLong(_) => Kind::Invalid.advise("`quorate notarize` records a file of any length by its hash"),
+            Self::TextTooLong(_) | Self::TextEncoding(..) => Kind::Invalid.advise("check the path"),
+            Self::ReceiptTooLong(_) | Self::ReceiptEncoding(..) => Kind::Unverified.advise(
+                "a receipt is a file that --receipt or --receipt-dir wrote; its name usually ends in .tlog-proof",
+            ),
+            Self::Exists(_) => Kind::Invalid.advise("choose another --out"),
+        };
+        diagnosis.caused_by(self)
     }
 }
 

@@ -96,6 +96,7 @@ mod client;
 mod convictions;
 mod credentials;
 mod demands;
+mod diagnosis;
 mod error;
 mod evidence_dir;
 mod expiry;

@@ -22,6 +22,7 @@
 //! | make a transaction conditional | [`precondition`] |
 //! | name and number things | [`name`], [`position`] |
 //! | read a file that people have saved | [`text`] |
+//! | give an error its kind, reason and next step | [`failure`] |
 //! | format keys and untrusted text for messages | [`display`] |
 //! | write the fields of a JSON report | [`report`] |
 #![forbid(unsafe_code)]
@@ -40,6 +41,7 @@ pub mod checkpoint;
 pub mod display;
 pub mod entry;
 pub mod evidence;
+pub mod failure;
 pub mod hash;
 pub mod key;
 pub mod mark;

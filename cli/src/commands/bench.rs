@@ -169,7 +169,7 @@ fn exit(measurement: &Measurement) -> Exit {
 impl From<Error> for CliError {
     fn from(error: Error) -> Self {
         match error {
-            Error::Client(error) => Self::Client(error),
+            Error::Client(error) => (*error).into(),
             Error::TooFewKeys { keys, batch } => Self::usage(
                 format!("--keys {keys} is less than --batch {batch}, and a transaction writes each key once"),
                 "give at least as many --keys as --batch, or leave out --keys",

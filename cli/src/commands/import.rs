@@ -135,7 +135,7 @@ impl From<Error> for CliError {
                 };
                 Self::Message { exit, message, next: hint }
             }
-            Error::Client(error) => Self::Client(error),
+            Error::Client(error) => (*error).into(),
             Error::File(error) => error.into(),
             Error::Storage(error) => error.into(),
             Error::Incomplete { written, source } => {

@@ -3,7 +3,7 @@
 use quorate_notary::authorship::AuthorshipError;
 use quorate_notary::{AdvisoryError, Error, GitError, ImageError, SourceError};
 
-use super::{CliError, Exit, authority_advice};
+use super::{CliError, Exit};
 use crate::output::text;
 
 impl From<Error> for CliError {
@@ -76,7 +76,7 @@ fn incomplete(recorded: usize, total: usize, source: Error) -> CliError {
                           which a notary removes with `quorate notarize ARTIFACT --retrust`";
     let is_sealed = matches!(&source, Error::Client(error) if error.is_sealed());
     let keeps_advice = match &source {
-        Error::Client(error) => authority_advice(error).is_some(),
+        Error::Client(error) => error.lacks_authority(),
         source => matches!(source, Error::LiftDenied { .. }),
     };
     let source = CliError::from(source);

@@ -1,26 +1,8 @@
 //! Exit codes and advice for errors in settings and files. Messages name the flags, which the libraries do not know.
 
-use quorate_client::files::FileError;
 use quorate_context::{ContextError, UserDirectory};
 
 use super::{CliError, Exit};
-
-impl From<FileError> for CliError {
-    fn from(error: FileError) -> Self {
-        match error {
-            FileError::Io { action, path, source } => Self::Io { action, path, source },
-            FileError::ValueTooLong(_) => {
-                Self::usage(error, "`quorate notarize` records a file of any length by its hash")
-            }
-            FileError::TextTooLong(_) | FileError::TextEncoding(..) => Self::usage(error, "check the path"),
-            FileError::ReceiptTooLong(_) | FileError::ReceiptEncoding(..) => Self::unverified(
-                error,
-                "a receipt is a file that --receipt or --receipt-dir wrote; its name usually ends in .tlog-proof",
-            ),
-            FileError::Exists(_) => Self::usage(error, "choose another --out"),
-        }
-    }
-}
 
 impl From<ContextError> for CliError {
     fn from(error: ContextError) -> Self {

@@ -1,6 +1,6 @@
 //! The exit codes, reasons and advice of errors.
 
-use quorate_client::{ConfigError, Distrust, FailedPrecondition, LogIndex, Rejection, TrustError};
+use quorate_client::{ConfigError, Distrust, FailedPrecondition, LogIndex, Outcome, Rejection, TrustError};
 
 use super::*;
 
@@ -25,6 +25,11 @@ fn what_was_done_is_told_with_the_code_of_its_cause() {
     let error = CliError::Partly { done: "3 of 5 are recorded".into(), source, next: "again".into() };
     assert_eq!(error.full_message(), "a; 3 of 5 are recorded");
     assert_eq!(error.exit(), (Exit::Usage, Some("again".to_owned())));
+}
+
+fn client_advice(error: &ClientError) -> (Exit, String) {
+    let (exit, next) = CliError::from(error.clone()).exit();
+    (exit, next.unwrap_or_default())
 }
 
 fn unavailable(outcome: Outcome) -> ClientError {

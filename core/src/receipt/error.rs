@@ -1,6 +1,7 @@
 //! Why a receipt is not believed.
 
 use crate::answer::AnswerError;
+use crate::failure::{Diagnose, Diagnosis, Kind};
 use crate::hash::ParseHashError;
 use crate::note::NoteError;
 use crate::policy::PolicyError;
@@ -59,4 +60,18 @@ pub enum ReceiptError {
     /// An operation that the state proof does not reveal.
     #[error("the receipt shows a value that its state proof does not reveal")]
     NotRevealed,
+}
+
+impl Diagnose for ReceiptError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        let next = match self {
+            Self::Policy(_) => {
+                "a receipt needs the policy of its own ledger; `quorate policy show` shows which logs and keys yours has"
+            }
+            _ => {
+                "the file was changed or truncated, or is not a receipt: get it again from where it came from"
+            }
+        };
+        Kind::Unverified.advise(next).caused_by(self)
+    }
 }

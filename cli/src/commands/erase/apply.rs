@@ -97,7 +97,7 @@ impl Erasure<'_> {
         };
         // The advice for a single write, to repeat its idempotency key, does not apply, nor does that for a refused selection.
         let (exit, advice) = source.exit();
-        let advice = advice.filter(|_| exit != Exit::Unavailable && matches!(source, CliError::Client(_)));
+        let advice = advice.filter(|_| exit != Exit::Unavailable && source.client().is_some());
         Err(CliError::Partly {
             done: format!(
                 "at least {} of {} were erased",

@@ -143,7 +143,7 @@ async fn first_of(
         match result {
             Ok(Some(true)) => return Search::Found(name.clone()),
             Ok(Some(false)) => {}
-            Err(CliError::Client(error)) if matches!(*error, Error::Denied { .. } | Error::Config(_)) => {}
+            Err(error) if matches!(error.client(), Some(Error::Denied { .. } | Error::Config(_))) => {}
             Ok(None) | Err(_) => search = Search::Undecided,
         }
     }
