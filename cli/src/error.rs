@@ -29,10 +29,8 @@ use quorate_core::receipt::ReceiptError;
 use crate::clock_skew;
 use crate::output::text;
 
-mod access;
 mod apply;
 mod events;
-mod hardening;
 mod mirror;
 mod notary;
 mod range;

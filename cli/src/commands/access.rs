@@ -28,6 +28,8 @@ use grants::{GrantArgs, RevokeArgs};
 use keys::KeyArgs;
 pub(crate) use keys::client_key_in;
 
+crate::error::diagnosed!(quorate_admin::access::AccessError);
+
 /// Manage access control: principals, roles and keys
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

@@ -19,6 +19,8 @@ mod review;
 use document::{Document, table};
 use quorate_base::time::clock;
 
+crate::error::diagnosed!(admin::HardenError);
+
 /// Manage the signatures that writes and administrative changes require
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

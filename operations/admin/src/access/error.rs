@@ -1,5 +1,10 @@
 //! Errors of access control changes.
 
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
+
+/// The minimum length of an abbreviated key ID, in hexadecimal digits.
+pub(crate) const MIN_KEY_ID_DIGITS: usize = 8;
+
 /// A change was not made or, after a client error with an unknown outcome, not confirmed.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages describe the variants and their fields")]
@@ -50,6 +55,48 @@ pub enum AccessError {
     UnreadableRecord(String),
     #[error("there is no identity provider {0}")]
     UnknownIssuer(String),
-    #[error("{0} is a new identity provider and needs a URL")]
+    #[error("--url is missing: {0} is a new identity provider")]
     MissingIssuerUrl(String),
+}
+
+impl Diagnose for AccessError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::Client(error) => error.diagnose(),
+            Self::NotApplied | Self::UnreadableRecord(_) | Self::Record { .. } => Kind::Failed.diagnosis(),
+            // The reason that a node would have given.
+            Self::NodesTooOld => Kind::Conflict.diagnosis().because("nodes_too_old"),
+            Self::UnknownPrincipal(_) => Kind::NotFound.advise("`quorate access list` lists the principals"),
+            Self::NoGrants(name) => Kind::NotFound.advise(format!(
+                "`quorate access add {name} --role ROLE --ledger NAME` adds a principal with its first role and key"
+            )),
+            Self::UnknownGrant(_) => Kind::NotFound.advise("`quorate access list` lists the roles, each with its ledger as it was given"),
+            Self::UnknownKey { .. } => Kind::NotFound.advise("`quorate access list` lists the keys"),
+            Self::UnknownIssuer(_) | Self::UnknownRule { .. } => Kind::NotFound.advise("`quorate access issuer list` lists them"),
+            Self::MissingIssuerUrl(_) => Kind::Invalid.advise(
+                "give --url as the provider's tokens have it, such as https://gitlab.example; for a CA, give --ca-file",
+            ),
+            Self::PrincipalExists(name) => Kind::Invalid.advise(format!(
+                "`quorate access grant {name}` gives it another role, `quorate access key {name}` another key"
+            )),
+            Self::PreviousOwner(name) => Kind::Invalid.advise(format!(
+                "for a new owner, run `quorate access revoke {name} --all` first; for the same one, use `quorate access grant`"
+            )),
+            Self::AmbiguousKey(_) => Kind::Invalid.advise(format!("give more digits of its id, at least {MIN_KEY_ID_DIGITS}")),
+            Self::KeyInUse { .. } => Kind::Invalid.advise("give each principal its own key"),
+            Self::RevokedKey(_) => Kind::Invalid.advise("generate a new private key, and a certificate for it"),
+            Self::MissingRule(_) => Kind::Invalid.advise("give --name and --claim"),
+            Self::DisabledIssuer(name) => Kind::Invalid.advise(format!(
+                "`quorate access issuer enable {name}` enables it with its rules; --url or --ca-file replaces it"
+            )),
+            Self::SameIssuer(name) => Kind::Invalid.advise(format!(
+                "add the rule to {name}, or distinguish the new issuer with --audience, --keys-url or --keys-file"
+            )),
+            Self::OpenRule(rule) => Kind::Invalid.advise(rule.advice()),
+            Self::WiderRule { issuer, principal, .. } => Kind::Invalid.advise(format!(
+                "replace it with `quorate apply`, or first run `quorate access issuer remove {issuer} --name {principal}`"
+            )),
+            Self::KeySet(_) => Kind::Invalid.advise("nothing was stored; give the file that the provider publishes at its jwks_uri"),
+        }
+    }
 }

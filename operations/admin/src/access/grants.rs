@@ -5,13 +5,10 @@ use quorate_core::system::access::{ANONYMOUS, Right, Role};
 
 use super::credentials::{all_keys, credential, without_keys};
 use super::derived::{is_within, remaining};
-use super::error::AccessError;
+use super::error::{AccessError, MIN_KEY_ID_DIGITS};
 use super::issuers::without_rules;
 use super::retry::change;
 use super::trails::with_derived;
-
-/// The minimum length of an abbreviated key ID, in hexadecimal digits.
-pub const MIN_KEY_ID_DIGITS: usize = 8;
 
 /// What [`revoke`] takes from a principal.
 #[derive(Debug, Clone)]

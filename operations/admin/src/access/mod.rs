@@ -28,10 +28,8 @@ pub use credentials::credential;
 pub(crate) use credentials::without_keys;
 pub(crate) use derived::{covers, missing as missing_grants};
 pub use error::AccessError;
-pub use grants::{
-    MIN_KEY_ID_DIGITS, Revocation, can_authenticate, grant, grants_of, public_risk, revoke,
-    revoke_operator_key,
-};
+pub(crate) use error::MIN_KEY_ID_DIGITS;
+pub use grants::{Revocation, can_authenticate, grant, grants_of, public_risk, revoke, revoke_operator_key};
 pub use issuers::{IssuerChange, KeySource, change_issuer, enable_issuer, remove_issuer_rules};
 pub use keys::{KeyState, add_key, must_sign, next_key_signs};
 pub(crate) use listing::{all_issuers, listing, proven_access};

@@ -7,7 +7,7 @@ use quorate_core::system::access::{CredentialRecord, OPERATOR};
 use quorate_core::system::hardening::{AdminKey, AdminPublicKey, SystemView, is_administrative};
 
 use super::error::HardenError;
-use crate::access::{ClientKey, MIN_KEY_ID_DIGITS};
+use crate::access::{AccessError, ClientKey, MIN_KEY_ID_DIGITS};
 
 /// How an administrator names a key.
 #[derive(Debug, Clone)]
@@ -30,7 +30,7 @@ impl KeyReference {
         let mut found: BTreeSet<Hash> = known.filter(|id| id.to_string().starts_with(&digits)).collect();
         match found.pop_first() {
             Some(id) if found.is_empty() && digits.len() >= MIN_KEY_ID_DIGITS => Ok(id),
-            Some(_) => Err(HardenError::AmbiguousKey(digits)),
+            Some(_) => Err(AccessError::AmbiguousKey(digits).into()),
             None => Err(HardenError::UnknownKey(digits)),
         }
     }

@@ -9,6 +9,7 @@ use quorate_core::system::hardening::{HardeningRecord, SystemRecords, SystemView
 
 use super::error::HardenError;
 use super::keys::{KeyReference, valid_keys};
+use crate::access::AccessError;
 
 /// The keys and issuers that an administrator names in a declaration.
 #[derive(Debug, Clone, Default)]
@@ -69,7 +70,7 @@ impl Credentials {
 
 fn check_issuer(view: SystemView<'_>, name: &str) -> Result<(), HardenError> {
     let exists = view.issuers.contains_key(name) || view.disabled_issuers.contains_key(name);
-    exists.then_some(()).ok_or_else(|| HardenError::UnknownIssuer(name.to_owned()))
+    exists.then_some(()).ok_or_else(|| AccessError::UnknownIssuer(name.to_owned()).into())
 }
 
 /// The principals that have a signing key. They keep its rules, so no declaration applies to them.
