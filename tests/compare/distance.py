@@ -22,7 +22,8 @@ import threading
 import time
 from collections.abc import Iterable, Iterator
 
-from machine import free_ports, need
+from harness import free_ports
+from machine import need
 
 TUNSETIFF, IFF_TUN, IFF_NO_PI = 0x4004_54CA, 0x0001, 0x1000
 TUN, DEVICE = "/dev/net/tun", "distance"

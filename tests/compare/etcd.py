@@ -7,7 +7,8 @@ import urllib.error
 import urllib.request
 from typing import Any
 
-from machine import Member, Party, Run, free_ports, need, run_json, until
+from harness import Process, free_ports, until
+from machine import Party, Run, need, run_json
 
 HERE = pathlib.Path(__file__).resolve().parent
 QUOTA = 64 << 30
@@ -68,9 +69,9 @@ class Etcd(Party):
         ):
             subprocess.run(command, cwd=self.folder, check=True, capture_output=True, timeout=60)
 
-    def member(self, name: str, peer: str, cluster: str) -> Member:
+    def member(self, name: str, peer: str, cluster: str) -> Process:
         client = self.clients[name]
-        return Member(name, [
+        return Process(name, [
             self.program, "--name", name, "--data-dir", f"data-{name}", "--log-level", "error",
             "--quota-backend-bytes", QUOTA,
             "--listen-client-urls", client, "--advertise-client-urls", client,
@@ -80,7 +81,7 @@ class Etcd(Party):
             "--peer-cert-file", "member.crt", "--peer-key-file", "member.key", "--peer-trusted-ca-file", "ca.crt",
         ], self.folder)
 
-    def ready(self, member: Member) -> bool:
+    def ready(self, member: Process) -> bool:
         try:
             answer = urllib.request.urlopen(self.clients[member.name] + "/health", timeout=2, context=self.tls)
             return b'"true"' in answer.read()
@@ -104,8 +105,8 @@ class Etcd(Party):
                    *map(str, options)]
         return run_json(command, timeout)
 
-    def leader(self) -> Member:
-        found: list[Member] = []
+    def leader(self) -> Process:
+        found: list[Process] = []
 
         def known() -> bool:
             leader = self.ask("-what", "leader")["endpoint"]

@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-from machine import Member, free_ports, until
+from harness import Process, free_ports, until
 from quorate import Quorate
 
 HEADER = "| Job | Size | Time | CPU | Peak memory | Calls | Lines | CPU ÷ first size |\n|---|---|---|---|---|---|---|---|"
@@ -65,7 +65,7 @@ class Bench:
             environment = self.cluster.environment()
             self.key = pathlib.Path(environment.pop("QUORATE_API_KEY_FILE")).read_text().strip()
             command = [self.program, "gateway", "--api", "--listen", f"127.0.0.1:{self.port}", "--trust-dir", "gateway-trust"]
-            self.gateway = Member("gateway", command, self.folder, environment)
+            self.gateway = Process("gateway", command, self.folder, environment)
             try:
                 self.restart_gateway()
                 yield

@@ -9,7 +9,7 @@ import distance
 import osv
 import sboms
 from growth_bench import Bench, Cost, cyclonedx, digest, expect
-from machine import port_of
+from harness import port_of
 
 ROUND_TRIP_S = 0.04
 # The length of each part of a stored document but the last.

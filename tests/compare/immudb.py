@@ -2,7 +2,8 @@
 
 import pathlib, socket, subprocess
 
-from machine import Member, Party, free_ports, need, run_json
+from harness import Process, free_ports
+from machine import Party, need, run_json
 
 HERE = pathlib.Path(__file__).resolve().parent
 BUILDS = "it builds immudb and its load generator; install it (https://go.dev/dl)"
@@ -29,7 +30,7 @@ class Immudb(Party):
         self.start()
 
     def member(self, name, options):
-        return Member(name, [self.folder / "immudb", "--dir", f"data-{name}", "--address", "127.0.0.1",
+        return Process(name, [self.folder / "immudb", "--dir", f"data-{name}", "--address", "127.0.0.1",
                              "--port", self.ports[name], *OFF, "--replication-sync-enabled", *options], self.folder)
 
     def ready(self, member):

@@ -1,11 +1,10 @@
-"""What all parties of a comparison have in common: processes, ports, and what the operating system says of them."""
+"""What all parties of a comparison have in common: their members, and what the operating system says of them."""
 
 import concurrent.futures
 import json
 import os
 import pathlib
 import shutil
-import signal
 import socket
 import subprocess
 import sys
@@ -14,13 +13,13 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any, Self
 
+from harness import Process, until
+
 # The figures of one run of a load generator, by name.
 Run = dict[str, Any]
 READY_S = 60
 # Members that together take less of a core than this only send heartbeats.
 IDLE_SHARE = 0.25
-# The UDP twin of each chosen port, held until this process ends, so that no other run takes it before its member listens.
-CLAIMS: list[socket.socket] = []
 
 
 def say(*words: object) -> None:
@@ -34,27 +33,6 @@ def need(program: str | pathlib.Path, why: str) -> str:
     return path
 
 
-def free_ports(count: int) -> list[int]:
-    """Ports below those that the system takes for outgoing connections: a member must get its own again after a kill."""
-    found = []
-    for port in range(20_000 + os.getpid() % 8_000, 32_000):
-        with socket.socket(type=socket.SOCK_DGRAM) as claim, socket.socket() as one:
-            try:
-                claim.bind(("127.0.0.1", port))
-                one.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-            CLAIMS.append(claim.dup())
-        found.append(port)
-        if len(found) == count:
-            return found
-    sys.exit("there are no free ports on 127.0.0.1 between 20000 and 32000")
-
-
-def port_of(address: str) -> int:
-    return int(address.rpartition(":")[2])
-
-
 def require_free(ports: Sequence[int]) -> None:
     """For a cluster whose ports were chosen when its data was written."""
     for port in ports:
@@ -62,16 +40,6 @@ def require_free(ports: Sequence[int]) -> None:
             socket.create_server(("127.0.0.1", port)).close()
         except OSError as error:
             raise RuntimeError(f"the loaded cluster needs port {port} ({error.strerror}): stop the process that uses it") from None
-
-
-def until(ready: Callable[[], bool], what: str, limit: float = READY_S) -> float:
-    """Seconds until `ready` is true."""
-    begin = time.monotonic()
-    while not ready():
-        if time.monotonic() - begin > limit:
-            raise RuntimeError(f"{what} within {limit} s: no")
-        time.sleep(0.02)
-    return time.monotonic() - begin
 
 
 def longest_sync_s(folder: pathlib.Path, done: Callable[[], bool]) -> float:
@@ -95,62 +63,17 @@ def run_json(command: Sequence[Any], timeout: float, may_fail: bool = False, **m
     return json.loads(done.stdout) if done.stdout.strip() else None
 
 
-class Member:
-    """A process that may be killed and started again."""
-
-    def __init__(self, name: str, command: Sequence[object], folder: pathlib.Path, environment: dict[str, str] | None = None) -> None:
-        self.name, self.command, self.folder, self.environment = name, list(map(str, command)), folder, environment
-        self.process: subprocess.Popen[bytes] | None = None
-
-    def start(self) -> None:
-        with open(self.folder / f"{self.name}.log", "ab") as log:
-            self.process = subprocess.Popen(
-                self.command, cwd=self.folder, env=self.environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-
-    def kill(self) -> None:
-        if self.process is not None:
-            self.process.send_signal(signal.SIGKILL)
-            self.process.wait()
-            self.process = None
-
-    def said(self) -> str:
-        return (self.folder / f"{self.name}.log").read_text(errors="replace")[-2000:]
-
-    @property
-    def pid(self) -> int:
-        if self.process is None or self.process.poll() is not None:
-            raise RuntimeError(f"{self.name} is not running:\n{self.said()}")
-        return self.process.pid
-
-    def memory_bytes(self, peak: bool = False) -> int:
-        """Resident memory: now, or the most since the process started."""
-        for line in pathlib.Path(f"/proc/{self.pid}/status").read_text().splitlines():
-            if line.startswith("VmHWM:" if peak else "VmRSS:"):
-                return int(line.split()[1]) * 1024
-        raise RuntimeError(f"{self.name} has no resident memory: it has ended")
-
-    def processor_s(self) -> float:
-        # The clock that clock_getcpuclockid(3) returns on Linux. The ticks in /proc are too coarse for an idle node.
-        return time.clock_gettime(~self.pid << 3 | 2)
-
-    def written_bytes(self) -> int:
-        for line in pathlib.Path(f"/proc/{self.pid}/io").read_text().splitlines():
-            if line.startswith("write_bytes:"):
-                return int(line.split()[1])
-        raise RuntimeError(f"{self.name} has written nothing: it has ended")
-
-
 class Party:
     """Three members of one system. Subclasses say how to start them, to load them, and who leads."""
 
     name: str
-    members: list[Member]
+    members: list[Process]
     start_limit_s = READY_S
 
-    def ready(self, member: Member) -> bool:
+    def ready(self, member: Process) -> bool:
         raise NotImplementedError
 
-    def leader(self) -> Member:
+    def leader(self) -> Process:
         raise NotImplementedError
 
     def __enter__(self) -> Self:
@@ -169,13 +92,13 @@ class Party:
             self.stop()
             raise
 
-    def wait_ready(self, member: Member) -> None:
+    def wait_ready(self, member: Process) -> None:
         try:
             until(lambda: member.pid > 0 and self.ready(member), f"{member.name} is ready", self.start_limit_s)
         except RuntimeError as error:
-            raise RuntimeError(f"{error}:\n{member.said()}") from None
+            raise RuntimeError(f"{error}:\n{member.log()[-2000:]}") from None
 
-    def follower(self) -> Member:
+    def follower(self) -> Process:
         leader = self.leader()
         return next(member for member in self.members if member is not leader)
 
@@ -212,7 +135,7 @@ class Party:
     def largest_memory(self) -> int:
         return max(member.memory_bytes() for member in self.members)
 
-    def restart_s(self, member: Member) -> float:
+    def restart_s(self, member: Process) -> float:
         """Kills a member, starts it again, and says how long it took until it was ready."""
         member.kill()
         member.start()

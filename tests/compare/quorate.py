@@ -7,13 +7,12 @@ import re
 import shutil
 import subprocess
 import tempfile
-import tomllib
-import urllib.error
 import urllib.request
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from machine import Member, Party, Run, free_ports, port_of, require_free, run_json, say, until
+from harness import Cluster, Process, is_ready, until
+from machine import Party, Run, require_free, run_json, say
 from shares import of_all_cores
 
 # Who sends the load: an anonymous client without access control, a client with an API key, or one with a signing key.
@@ -40,20 +39,19 @@ class Quorate(Party):
         folder.mkdir()
         if copy_of:
             shutil.copytree(copy_of / "cluster", folder / "cluster", copy_function=link_or_copy)
-        else:
-            self.initialise(nodes, ["--open"] if writer == "unsigned" else [])
-        configs = {f"node-{n}": folder / f"cluster/node-{n}/quorate.toml" for n in range(1, nodes + 1)}
-        listen = {name: tomllib.loads(config.read_text())["listen"] for name, config in configs.items()}
-        self.clients = {name: f"https://{addresses['client']}" for name, addresses in listen.items()}
+        self.cluster = Cluster(folder / "cluster", *(["--open"] if writer == "unsigned" else []), nodes=nodes, program=program)
+        own = list(self.cluster.nodes.values())
+        self.clients = {node.name: node.endpoint for node in own}
         self.endpoints = list(self.clients.values())
-        self.http = {name: f"http://{addresses['http']}" for name, addresses in listen.items()}
-        self.peer_ports = [port_of(addresses["peer"]) for addresses in listen.values()]
+        self.http = {node.name: f"http://{node.http}" for node in own}
+        self.peer_ports = [node.ports[1] for node in own]
         if copy_of:
-            require_free([*self.peer_ports, *map(port_of, [*self.endpoints, *self.http.values()])])
-        # Some benchmarks read the ledger's size from the metrics.
-        variables = {**os.environ, "QUORATE_METRICS__HIDE_PRIVATE_LEDGERS": "false"}
-        self.members = [Member(name, [*on_nodes, *under, program, "server", "--config", config], folder, variables)
-                        for name, config in configs.items()]
+            require_free([port for node in own for port in node.ports])
+        for node in own:
+            node.command[:0] = [*on_nodes, *under]
+            # Some benchmarks read the ledger's size from the metrics.
+            node.environment = {**os.environ, "QUORATE_METRICS__HIDE_PRIVATE_LEDGERS": "false"}
+        self.members = list(own)
         self.start()
         try:
             if writer != "unsigned":
@@ -62,26 +60,13 @@ class Quorate(Party):
             self.stop()
             raise
 
-    def initialise(self, nodes: int, access: Sequence[str]) -> None:
-        ports = free_ports(3 * nodes)
-        init = [self.program, "init", *access, "--name", "compare.example/bench", "--listen", "127.0.0.1", "--out", self.folder / "cluster"]
-        for n in range(nodes):
-            client, peer, http = ports[3 * n:3 * n + 3]
-            init += ["--node", f"{n + 1}=127.0.0.1:{client}:{peer}:{http}"]
-        run_json([*init, "-o", "json"], 30)
-
-    def ready(self, member: Member) -> bool:
-        try:
-            return bool(urllib.request.urlopen(f"{self.http[member.name]}/readyz", timeout=2).status == 200)
-        except (urllib.error.URLError, OSError):
-            return False
+    def ready(self, member: Process) -> bool:
+        return is_ready(self.http[member.name].removeprefix("http://"))
 
     def environment(self, endpoints: list[str] | None = None, timeout: str = "60s") -> dict[str, str]:
-        client = self.folder / "cluster/client"
-        policies = ",".join(str(path) for path in sorted(client.glob("*.policy")))
-        return {"PATH": os.environ["PATH"], "HOME": str(self.folder), "QUORATE_TIMEOUT": timeout,
-                "QUORATE_ENDPOINTS": ",".join(endpoints or self.endpoints), "QUORATE_POLICY": policies,
-                "QUORATE_CACERT": str(client / "authority.crt"), "QUORATE_TRUST_DIR": str(self.folder / "trust"), **self.identity}
+        own = {"QUORATE_TIMEOUT": timeout, "QUORATE_ENDPOINTS": ",".join(endpoints or self.endpoints),
+               "QUORATE_TRUST_DIR": str(self.folder / "trust")}
+        return self.cluster.environment | self.cluster.variables() | own | self.identity
 
     @contextlib.contextmanager
     def state_cache(self, size_bytes: int) -> Iterator[None]:
@@ -105,20 +90,12 @@ class Quorate(Party):
         self.identity = {"QUORATE_API_KEY_FILE": str(key)}
 
     def operate(self, *words: object, limit: int = 60) -> Any:
-        operator = self.folder / "cluster/operator"
-        command = [self.program, *words, "--cert", operator / "operator.crt", "--cert-key", operator / "operator.key", "-o", "json"]
-        return run_json(command, limit, env=self.environment())
+        return run_json([self.program, *words, *self.cluster.as_operator, "-o", "json"], limit, env=self.environment())
 
     def add_node(self, limit: int) -> None:
         """A new node joins, catches up within `limit` seconds, and votes."""
-        host, invitation = ":".join(map(str, ["127.0.0.1", *free_ports(3)])), self.folder / "invitation"
-        invite = ["member", "invite", "--authority", self.folder / "cluster/authority", "--host", host, "--out", invitation]
-        node = self.operate(*invite)["node"]
-        folder = self.folder / f"cluster/node-{node}"
-        run_json([self.program, "join", "--invite", invitation, "--dir", folder, "-o", "json"], 60, env=self.environment())
-        self.members.append(Member(folder.name, [self.program, "server", "--config", folder / "quorate.toml"], self.folder))
-        self.members[-1].start()
-        self.operate("member", "add", node, "--promote", "--wait", f"{limit}s", limit=limit + 60)
+        self.members.append(node := self.cluster.join())
+        self.operate("member", "add", str(node.number), "--promote", "--wait", f"{limit}s", limit=limit + 60)
 
     def load(self, options: Sequence[str], seconds: int, endpoints: list[str] | None = None, limit: int = 3_600, timeout: str = "60s",
              errors: bool = False, warm_up: str = "1s") -> Run:
@@ -193,8 +170,8 @@ class Quorate(Party):
         """For a single node that runs under it."""
         subprocess.run(["callgrind_control", what, str(self.members[0].pid)], check=True, capture_output=True)
 
-    def leader(self) -> Member:
-        found: list[Member] = []
+    def leader(self) -> Process:
+        found: list[Process] = []
 
         def known() -> bool:
             status = run_json([self.program, "status", "-o", "json"], 60, env=self.environment())

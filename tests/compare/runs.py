@@ -5,7 +5,8 @@ import contextlib
 import pathlib
 from collections.abc import Callable, Iterator
 
-from machine import Member, Party, Run, say
+from harness import Process
+from machine import Party, Run, say
 from quorate import Quorate
 
 THROUGHPUT = "operations_per_second"
@@ -37,7 +38,7 @@ def clusters(options: argparse.Namespace, folder: pathlib.Path) -> Iterator[dict
 
 
 @contextlib.contextmanager
-def stable_leader(party: Party) -> Iterator[Member]:
+def stable_leader(party: Party) -> Iterator[Process]:
     leader = party.leader()
     yield leader
     if party.leader() is not leader:

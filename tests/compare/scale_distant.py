@@ -11,7 +11,8 @@ from collections.abc import Callable, Iterator
 
 import distance
 from etcd import Etcd
-from machine import Run, port_of, say
+from harness import port_of
+from machine import Run, say
 from quorate import Quorate
 from report import medians, rate
 from runs import THROUGHPUT, alternate, clusters, put, stable_leader

@@ -14,7 +14,8 @@ from collections.abc import Callable
 from typing import Any
 
 from etcd import Etcd
-from machine import Member, Run, longest_sync_s, restart_under_load_s, say
+from harness import Process
+from machine import Run, longest_sync_s, restart_under_load_s, say
 from quorate import Quorate
 from report import mebibytes, medians, rate, seconds
 from runs import THROUGHPUT, alternate, binaries, clusters, put, stable_leader
@@ -46,7 +47,7 @@ def with_cpu_per_write(party: Quorate, load: list[str], duration: int, warm_up: 
     return run | {f"{who}_cpu_us": 1e6 * (after[who] - before[who]) / max(1, writes) for who in after}
 
 
-def write_to_all_ledgers(options: argparse.Namespace, party: Quorate, members: list[Member], count: int) -> None:
+def write_to_all_ledgers(options: argparse.Namespace, party: Quorate, members: list[Process], count: int) -> None:
     # Every connection looks up every ledger before the run.
     load, writes = [*put(options.clients, "committed"), "--ledgers", str(count), "--connections", "1"], 0
     while writes < WRITES_PER_LEDGER * count:

@@ -14,7 +14,8 @@ import subprocess
 import requests
 import yaml
 
-from harness import NUMBERS, ROOT, Shell, eventually, free_port, require
+from harness import free_port
+from shell import NUMBERS, ROOT, Shell, eventually, require
 
 
 class Kubernetes(Shell):

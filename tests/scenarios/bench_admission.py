@@ -14,7 +14,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from ssl import create_default_context
 
 from admission import Admission, pod
-from harness import eventually, http
+from shell import eventually, http
 from signing import push_image, sha256
 
 SCALE = float(os.environ.get("BENCH_SCALE", "1"))

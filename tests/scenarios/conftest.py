@@ -5,7 +5,7 @@ import subprocess
 import pytest
 
 from admission import Kubernetes
-from harness import ROOT, Cluster, Workspace
+from shell import ROOT, Cluster, Workspace
 from signing import Cosign, Log
 
 

@@ -3,7 +3,7 @@
 import os
 import subprocess
 
-from harness import ROOT, require
+from shell import ROOT, require
 
 # Each test package NAME is built from the source package NAME-source.
 SPEC = """Name: {name}-source

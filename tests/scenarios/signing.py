@@ -10,7 +10,8 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from harness import free_port, http, require
+from harness import free_port
+from shell import http, require
 
 PROVENANCE = "https://slsa.dev/provenance/v1"
 

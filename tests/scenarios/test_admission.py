@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from admission import Admission, Kubernetes, pod, pull_secret, refusal, workloads
-from harness import ROOT, Workspace, eventually, http
+from shell import ROOT, Workspace, eventually, http
 from signing import push_image
 
 GATES = {"strict": "", "trial": 'mode = "report"'}

@@ -18,7 +18,8 @@ import pytest
 import requests
 
 from admission import Admission, Kubernetes, pod, workloads
-from harness import Cluster, Workspace, eventually, free_port
+from harness import free_port
+from shell import Cluster, Workspace, eventually
 from signing import push_image
 
 COMPONENTS, FAULTS = ["webhook", "registry", "ledger"], ["down", "slow", "silent"]

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from harness import ROOT, Workspace, eventually, http, require
+from shell import ROOT, Workspace, eventually, http, require
 from signing import Key, b64, sha256, statement
 
 

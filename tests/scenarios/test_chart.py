@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from harness import ROOT, Shell, require
+from shell import ROOT, Shell, require
 
 CHART = ROOT / "deploy/kubernetes/chart"
 PLAIN = """

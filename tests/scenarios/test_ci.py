@@ -15,7 +15,7 @@ import yaml
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import padding, rsa
 
-from harness import ROOT, require
+from shell import ROOT, require
 
 ACTION = ROOT / "deploy/github-action"
 # Every way in which a shell could run it creates the file `injected`.

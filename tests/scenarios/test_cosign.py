@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from harness import Cluster, Workspace, eventually, http, require
+from shell import Cluster, Workspace, eventually, http, require
 from signing import Cosign, Log, push_image, sha256
 
 PREDICATE = "--predicate predicate.json --type https://example.org/review/v1"

@@ -2,7 +2,7 @@
 
 import json
 
-from harness import ROOT
+from shell import ROOT
 from signing import PROVENANCE, sha256, statement
 
 LIBRARY = "pkg:pypi/six@1.16.0"

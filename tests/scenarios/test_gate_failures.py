@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from admission import Admission, pod
-from harness import Cluster, Workspace, eventually
 from package_managers import Apt, Dnf
+from shell import Cluster, Workspace, eventually
 from signing import push_image, sha256
 
 

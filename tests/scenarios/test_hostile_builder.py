@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from harness import http
+from shell import http
 from signing import b64
 
 # Without this setting, jemalloc keeps the address ranges that it has freed, and the limit would count them.

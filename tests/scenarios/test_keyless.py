@@ -7,7 +7,8 @@ import time
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import padding, rsa
 
-from harness import eventually, free_port, http
+from harness import free_port
+from shell import eventually, http
 from signing import push_image
 
 

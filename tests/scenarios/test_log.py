@@ -6,7 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
-from harness import eventually, free_port, http, require
+from harness import free_port
+from shell import eventually, http, require
 from signing import b64, sha256
 
 

@@ -16,7 +16,7 @@ from opentelemetry.sdk.logs import LoggerProvider
 from opentelemetry.sdk.logs.export import BatchLogRecordProcessor
 from opentelemetry.sdk.resources import Resource
 
-from harness import Cluster, Workspace, eventually, http
+from shell import Cluster, Workspace, eventually, http
 from signing import b64
 
 JSON, PROTOBUF = "application/json", "application/x-protobuf"

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from harness import ROOT
+from shell import ROOT
 
 # A command is in backticks, in a workflow's step, or at the start of a line of code.
 QUOTED = re.compile(r"(?:`(?:\w+=\S+ )*|run: )make ((?:[a-z][-\w]*|[A-Z_]+=[^\s`\\]+| )+)")

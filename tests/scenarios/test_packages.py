@@ -7,8 +7,9 @@ import shutil
 
 import pytest
 
-from harness import eventually, free_port, http
+from harness import free_port
 from package_managers import Apt, Dnf
+from shell import eventually, http
 
 
 @pytest.mark.parametrize("kind", [Apt, Dnf])

@@ -6,8 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from harness import Workspace, eventually, free_port, http, require
+from harness import free_port
 from package_managers import Apt, Dnf
+from shell import Workspace, eventually, http, require
 
 UNVERIFIED = 10
 PAST = "--faked-system-time 20200101T000000!"

@@ -3,8 +3,8 @@
 import time
 
 from admission import Admission, pod
-from harness import ROOT, eventually
 from package_managers import Apt, Dnf
+from shell import ROOT, eventually
 from signing import push_image
 
 LIBRARY = "pkg:generic/libsqueeze@5.6.0"

@@ -6,7 +6,8 @@ import signal
 import socket
 from http.client import HTTPConnection
 
-from harness import ROOT, Cluster, eventually, free_port, http, require
+from harness import free_port
+from shell import ROOT, Cluster, eventually, http, require
 from signing import Key
 
 

@@ -3,7 +3,7 @@
 import shutil
 from pathlib import Path
 
-from harness import Cluster, Workspace
+from shell import Cluster, Workspace
 
 
 def trail(work, command, options="", code=0):

@@ -23,7 +23,8 @@ from opentelemetry.exporter.otlp.proto.http.log_exporter import OTLPLogExporter
 from opentelemetry.sdk.logs import LoggerProvider
 from opentelemetry.sdk.logs.export import BatchLogRecordProcessor
 
-from harness import Cluster, Shell, Workspace, eventually, free_port, http
+from harness import free_port
+from shell import Cluster, Shell, Workspace, eventually, http
 
 ROTATIONS = int(os.environ.get("QUORATE_ROTATIONS", "4"))
 SEED = int(os.environ.get("QUORATE_SEED", "1"))
@@ -109,7 +110,7 @@ def kill_leader(work):
     eventually(lambda: work.run("quorate status", None).returncode == 0 and all(map(is_ready, nodes)))
     leader = work.json("quorate member list")["leader"]
     config = next(node["config"] for node in nodes if node["id"] == leader)
-    tasks = Path(f"/proc/{work.cluster.processes[0].pid}/task")
+    tasks = Path(f"/proc/{work.cluster.process.pid}/task")
     children = [pid for file in tasks.glob("*/children") for pid in file.read_text().split()]
     [pid] = [pid for pid in children if config in Path(f"/proc/{pid}/cmdline").read_text()]
     return lambda: os.kill(int(pid), signal.SIGKILL)

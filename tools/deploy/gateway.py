@@ -8,30 +8,30 @@ from pathlib import Path
 
 import yaml
 
-from cluster import Cluster, put_over_http
+from servers import free_address, new_cluster, put_over_http
 
 DEPLOY = Path(__file__).resolve().parents[2] / "deploy"
 
 
 def localised(file, cluster, address):
     text = (DEPLOY / file).read_text()
-    text = re.sub(r"https://(?:node|ledger)-(\d)[.\w]*:7400", lambda node: cluster.clients[int(node[1])], text)
+    text = re.sub(r"https://(?:node|ledger)-(\d)[.\w]*:7400", lambda node: cluster.nodes[int(node[1])].endpoint, text)
     text = re.sub(r"/etc/quorate(-gateway)?", "cluster/gateway", text).replace("/etc/operator", "cluster/operator")
-    return text.replace("/var/lib/", f"{cluster.folder}/").replace("0.0.0.0:7480", address)
+    return text.replace("/var/lib/", f"{cluster.home}/").replace("0.0.0.0:7480", address)
 
 
 def copy_public_files(cluster):
     """Runs the init service, which finds that the cluster exists."""
     init = yaml.safe_load((DEPLOY / "compose/compose.yaml").read_text())["services"]["init"]
-    subprocess.run(init["entrypoint"] + init["command"], cwd=cluster.folder, check=True)
-    assert not list(cluster.folder.glob("cluster/gateway/*.key")), "the gateway can read a private key"
+    subprocess.run(init["entrypoint"] + init["command"], cwd=cluster.home, check=True)
+    assert not list(cluster.home.glob("cluster/gateway/*.key")), "the gateway can read a private key"
 
 
 def create_api_key(cluster):
     """Runs the admin service."""
     admin = yaml.safe_load(localised("compose/compose.yaml", cluster, ""))["services"]["admin"]
-    command = [cluster.quorate, "access", "add", "app", "--role", "notary", "--ledger", "default"]
-    return subprocess.check_output(command, cwd=cluster.folder, env=cluster.variables | admin["environment"], text=True).strip()
+    command = [cluster.program, "access", "add", "app", "--role", "notary", "--ledger", "default"]
+    return subprocess.check_output(command, cwd=cluster.home, env=cluster.environment | admin["environment"], text=True).strip()
 
 
 def compose(cluster, address):
@@ -47,19 +47,18 @@ def systemd(cluster, address):
 
 
 def main(quorate, folder):
-    with Cluster(quorate, folder) as cluster:
+    with new_cluster(quorate, folder) as cluster:
         copy_public_files(cluster)
-        cluster.start_nodes()
+        cluster.start()
         api_key = create_api_key(cluster)
         for source in (compose, systemd):
-            name, address = source.__name__, cluster.address()
+            name, address = source.__name__, free_address()
             words, variables, host = source(cluster, address)
-            # Another home, so that the cluster's context cannot supply a missing setting.
-            gateway = cluster.start_gateway(address, *words, HOME=str(cluster.folder / name), **variables)
+            gateway = cluster.spawn("gateway", cluster.program, *words, **variables)
+            gateway.wait_for(address)
             put_over_http(address, api_key, name, "hello", host)
             assert cluster.run("get", name).stdout.strip() == "hello"
-            gateway.terminate()
-            assert gateway.wait(300) == 0, "the gateway did not stop gracefully"
+            gateway.stop()
             print(f"{name}: the gateway wrote a value and stopped gracefully")
 
 

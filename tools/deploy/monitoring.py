@@ -12,7 +12,7 @@ import urllib.parse
 import urllib.request
 from pathlib import Path
 
-from cluster import Cluster, put_over_http, until
+from servers import free_address, new_cluster, put_over_http, until
 
 SHIPPED = Path(__file__).resolve().parents[2] / "deploy/monitoring"
 # These need a Kubernetes API server. tests/scenarios/test_admission.py checks their names and labels.
@@ -25,14 +25,14 @@ class Prometheus:
     def __init__(self, program, cluster, auditor, gateway, backup):
         config = (SHIPPED / "prometheus.yml").read_text().replace("15s", "2s").replace("auditor.example:7490", auditor)
         config = config.replace("gateway.example:7480", gateway).replace("backup.example:7470", backup)
-        config = re.sub(r"ledger-(\d)\.example:7402", lambda node: cluster.http[int(node[1])], config)
-        (cluster.folder / "prometheus.yml").write_text(config)
+        config = re.sub(r"ledger-(\d)\.example:7402", lambda node: cluster.nodes[int(node[1])].http, config)
+        (cluster.home / "prometheus.yml").write_text(config)
         # How long an alert waits is tested by promtool.
-        (cluster.folder / "alerts.yml").write_text(re.sub(r" +for: .*\n", "", (SHIPPED / "alerts.yml").read_text()))
-        self.address = cluster.address()
-        cluster.start("prometheus", program, "--config.file=prometheus.yml", "--storage.tsdb.path=series",
-                      f"--web.listen-address={self.address}")
-        until("Prometheus", lambda: "Server is ready" not in cluster.log("prometheus"))
+        (cluster.home / "alerts.yml").write_text(re.sub(r" +for: .*\n", "", (SHIPPED / "alerts.yml").read_text()))
+        self.address = free_address()
+        server = cluster.spawn("prometheus", program, "--config.file=prometheus.yml", "--storage.tsdb.path=series",
+                               f"--web.listen-address={self.address}")
+        until("Prometheus", lambda: "Server is ready" not in server.log())
 
     def get(self, path, **query):
         direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -65,22 +65,25 @@ class Prometheus:
 
 
 def start_cluster(cluster):
-    """Gives the nodes, the auditor, and where its metrics are."""
-    metrics, witness = cluster.address(), cluster.address()
+    """Gives the auditor, and where its metrics are."""
+    metrics, witness = free_address(), free_address()
     vkey = re.search(r"auditor\.example\+\S+", cluster.run("audit", "key", "--dir", "audit", "--name", "auditor.example").stdout)[0]
-    for config in cluster.folder.glob("cluster/node-*/quorate.toml"):
+    for config in cluster.home.glob("cluster/node-*/quorate.toml"):
         config.write_text(f'{config.read_text()}\n[[witness]]\nname = "auditor"\nurl = "http://{witness}"\nvkey = "{vkey}"\n')
-    nodes = cluster.start_nodes()
-    auditor = cluster.start("auditor", cluster.quorate, "audit", "--dir", "audit", "--listen", metrics, "--show-private-ledgers",
-                            "--witness-listen", witness, "--witness-logs", "cluster/client/default.policy")
-    return nodes, auditor, metrics
+    cluster.start()
+    auditor = cluster.spawn("auditor", cluster.program, "audit", "--dir", "audit", "--listen", metrics, "--show-private-ledgers",
+                            "--witness-listen", witness, "--witness-logs", "cluster/client/default.policy", **cluster.variables())
+    return auditor, metrics
 
 
 def start_gateway(cluster):
     """Returns a gateway that serves the JSON API and a Sigstore log, and its address."""
-    address = cluster.address()
-    cluster.administer("sigstore", "create", "--url", f"http://{address}", "--out", "sigstore")
-    return cluster.start_gateway(address, "gateway", "--listen", address, "--api", "--sigstore-key", "sigstore/log.key"), address
+    address = free_address()
+    cluster.operate("sigstore", "create", "--url", f"http://{address}", "--out", "sigstore")
+    command = [cluster.program, "gateway", "--listen", address, "--api", "--sigstore-key", "sigstore/log.key"]
+    gateway = cluster.spawn("gateway", *command, **cluster.variables())
+    gateway.wait_for(address)
+    return gateway, address
 
 
 def dashboard_queries(node):
@@ -106,15 +109,16 @@ def rule_queries(rules):
 
 
 def main(quorate, program, folder):
-    with Cluster(quorate, folder) as cluster:
-        nodes, auditor, metrics = start_cluster(cluster)
+    with new_cluster(quorate, folder) as cluster:
+        nodes = cluster.nodes
+        auditor, metrics = start_cluster(cluster)
         gateway, address = start_gateway(cluster)
-        api_key = cluster.administer("access", "add", "app", "--role", "notary", "--ledger", "default").stdout.strip()
-        backup = cluster.address()
-        cluster.start("backup", cluster.quorate, "backup", "create", "--to", "backup", "--follow", "--listen", backup,
-                      "--cert", "cluster/operator/operator.crt", "--cert-key", "cluster/operator/operator.key")
+        api_key = cluster.operate("access", "add", "app", "--role", "notary", "--ledger", "default").strip()
+        backup = free_address()
+        cluster.spawn("backup", cluster.program, "backup", "create", "--out", "backup", "--follow", "--listen", backup,
+                      *cluster.as_operator, **cluster.variables())
         prometheus = Prometheus(program, cluster, metrics, address, backup)
-        queries = [*dashboard_queries(cluster.http[1]), *rule_queries(prometheus.rules())]
+        queries = [*dashboard_queries(nodes[1].http), *rule_queries(prometheus.rules())]
         queries = [(query, labels) for query, labels in queries if not ADMISSION.search(query)]
         assert len(queries) > 80, queries
 

@@ -11,14 +11,15 @@ import sys
 from os import environ
 from pathlib import Path
 
-from cluster import Cluster
+from harness import Cluster
+from servers import new_cluster
 
 ROOT = Path(__file__).resolve().parents[2]
 
 
 def components(cluster: Cluster, file: Path) -> set[str]:
     """The names in the SBOM that the ledger has for this file."""
-    saved = cluster.folder / f"{file.name}.json"
+    saved = cluster.home / f"{file.name}.json"
     cluster.run("inspect", str(file), "--save-sbom", str(saved))
     return {component["name"] for component in json.loads(saved.read_text())["components"]}
 
@@ -28,12 +29,12 @@ def main(quorate: str, directory: str, work: str) -> None:
     listed = (release / "SHA256SUMS").read_text().split()[1::2]
     packages = [release / name for name in listed if name != "COMMIT" and not name.endswith(".cdx.json")]
     tarball, wheel, image = (min(release.glob(name)) for name in ("quorate-[0-9]*64.tar.gz", "quorate_cli-*.whl", "quorate-[0-9]*.oci.tar"))
-    with Cluster(quorate, work) as cluster:
-        cluster.start_nodes()
-        key = cluster.folder / "key"
+    with new_cluster(quorate, work) as cluster:
+        cluster.start()
+        key = cluster.home / "key"
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True)
         for words in (["sign", release, key], ["notarize", release]):
-            subprocess.run([ROOT / "tools/release", *words], env=cluster.variables, check=True)
+            subprocess.run([ROOT / "tools/release", *words], env=cluster.environment | cluster.variables(), check=True)
         cluster.run("authenticate", f"oci://{image}", *map(str, packages))
         full, client, in_image = (components(cluster, file) for file in (tarball, wheel, image))
     assert {"librocksdb-sys", "openraft", "quorate-core"} <= full and "proptest" not in full, full
@@ -41,7 +42,7 @@ def main(quorate: str, directory: str, work: str) -> None:
     assert {"librocksdb-sys", "libc6"} <= in_image, in_image
 
     # The cluster has stopped, so the receipts are verified offline.
-    shutil.copy(cluster.folder / "cluster/client/default.policy", release / "releases.policy")
+    shutil.copy(cluster.home / "cluster/client/default.policy", release / "releases.policy")
     (release / "allowed_signers").write_text(f"releases@example.org {key.with_suffix('.pub').read_text()}")
     block = re.search(r"```sh @download\n(.*?)```", (ROOT / "docs/install.md").read_text(), re.S)
     assert block

@@ -5,22 +5,22 @@ import signal
 import subprocess
 import sys
 
-from cluster import Cluster, until
+from servers import free_address, new_cluster, until
 
 TRACE, UNSAMPLED, PARENT = "1a" * 16, "2b" * 16, "3c" * 8
 
 
-def spans(cluster):
-    batches = [json.loads(line) for line in cluster.log("receiver").split("\n")[1:-1]]
+def spans(receiver):
+    batches = [json.loads(line) for line in receiver.log().split("\n")[1:-1]]
     return [span for batch in batches for node in batch["resourceSpans"] for scope in node["scopeSpans"] for span in scope["spans"]]
 
 
 def call(cluster, traceparent):
     """Asks node 1, as any gRPC client would, for a ledger that there is not: the error names it."""
-    files = cluster.folder / "cluster/client"
+    files = cluster.home / "cluster/client"
     subprocess.run(["curl", "-sS", "--noproxy", "*", "--http2", "--cacert", files / "authority.crt", "--cert", files / "client.crt",
                     "--key", files / "client.key", "-H", "content-type: application/grpc", "-H", f"traceparent: {traceparent}",
-                    "-H", "tracestate: vendor=secret", "--data-binary", "@-", f"{cluster.clients[1]}/quorate.v1.Ledger/GetCheckpoint"],
+                    "-H", "tracestate: vendor=secret", "--data-binary", "@-", f"{cluster.nodes[1].endpoint}/quorate.v1.Ledger/GetCheckpoint"],
                    input=b"\0\0\0\0\x08\x0a\x06secret", check=True)
 
 
@@ -39,40 +39,47 @@ def check(found):
     assert attributes == {"rpc.system.name", "rpc.method", "rpc.response.status_code"}, attributes
 
 
-def stop(nodes):
-    for node in nodes.values():
-        node.terminate()
-    assert [node.wait(300) for node in nodes.values()] == [0, 0, 0]
+def start(cluster, **variables):
+    for node in cluster.nodes.values():
+        node.environment = cluster.environment | variables
+    cluster.start()
+
+
+def stop(cluster):
+    for node in cluster.nodes.values():
+        node.process.terminate()
+    assert [node.wait() for node in cluster.nodes.values()] == [0, 0, 0]
 
 
 def main(quorate, program, folder):
-    with Cluster(quorate, folder) as cluster:
-        address = cluster.address()
-        receiver = cluster.start("receiver", program, address)
-        until("the receiver", lambda: "listening" not in cluster.log("receiver"))
+    with new_cluster(quorate, folder) as cluster:
+        address = free_address()
+        receiver = cluster.spawn("receiver", program, address)
+        until("the receiver", lambda: "listening" not in receiver.log())
         endpoint = {"OTEL_EXPORTER_OTLP_ENDPOINT": f"http://{address}"}
         # So late that only a node that stops sends them.
-        nodes = cluster.start_nodes(**endpoint, OTEL_BSP_SCHEDULE_DELAY="3600000")
-        assert "traces are sent to" in cluster.log("node-1"), "the binary lacks the feature otel"
+        start(cluster, **endpoint, OTEL_BSP_SCHEDULE_DELAY="3600000")
+        assert "traces are sent to" in cluster.nodes[1].log(), "the binary lacks the feature otel"
         cluster.run("put", "secret-key", "secret-value")
         cluster.run("get", "secret-key")
         for traceparent in (f"00-{TRACE}-{PARENT}-01", f"00-{UNSAMPLED}-{PARENT}-00", "secret nonsense"):
             call(cluster, traceparent)
-        stop(nodes)
-        check(spans(cluster))
-        assert '"service.name","value":{"stringValue":"quorate"}' in cluster.log("receiver")
-        print(f"{len(spans(cluster))} spans arrived, with the stages of a write and without its content")
+        stop(cluster)
+        check(spans(receiver))
+        assert '"service.name","value":{"stringValue":"quorate"}' in receiver.log()
+        print(f"{len(spans(receiver))} spans arrived, with the stages of a write and without its content")
 
-        receiver.send_signal(signal.SIGSTOP)
-        nodes = cluster.start_nodes(**endpoint, OTEL_BSP_MAX_QUEUE_SIZE="4")
+        receiver.process.send_signal(signal.SIGSTOP)
+        start(cluster, **endpoint, OTEL_BSP_MAX_QUEUE_SIZE="4")
         for _ in range(10):
             cluster.run("put", "key", "value")
-        stop(nodes)
-        assert any("dropped" in cluster.log(f"node-{node}") for node in nodes)
+        stop(cluster)
+        assert any("dropped" in node.log() for node in cluster.nodes.values())
         print("beside a receiver that hangs, nodes serve, say that they drop spans, and stop")
 
         for wrong in ({"OTEL_EXPORTER_OTLP_ENDPOINT": address}, endpoint | {"OTEL_EXPORTER_OTLP_PROTOCOL": "grpc"}):
-            assert cluster.start_node(1, **wrong).wait(300) == 2 and "traces cannot be sent" in cluster.log("node-1")
+            node = cluster.spawn("wrong", *cluster.nodes[1].command, **wrong)
+            assert node.wait() == 2 and "traces cannot be sent" in node.log()
 
 
 if __name__ == "__main__":

@@ -10,7 +10,6 @@ import os
 import shutil
 import subprocess
 import tarfile
-import time
 import urllib.request
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -19,7 +18,7 @@ import pytest
 import quorate
 from quorate.notary import ImmudbWrapper, authenticate
 
-from tests.cluster import Cluster, free_ports
+from tests.harness import Cluster, free_port, is_ready, until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -99,14 +98,11 @@ def record(cluster: Cluster) -> None:
 
 @contextlib.contextmanager
 def gateway(cluster: Cluster) -> Iterator[str]:
-    address = f"127.0.0.1:{free_ports(1)[0]}"
+    address = f"127.0.0.1:{free_port()}"
     cluster.operate("access", "grant", "anonymous", "--role=reader", "--ledger=default")
     with subprocess.Popen([cluster.program, "gateway", "--api", "--console", f"--listen={address}"]) as process:
         try:
-            end = time.monotonic() + 60
-            while cluster.run("health", f"--http={address}", check=False).returncode != 0:
-                assert time.monotonic() < end, "the gateway is not ready"
-                time.sleep(0.1)
+            until(lambda: is_ready(address), "the gateway is ready")
             yield f"http://{address}"
         finally:
             process.kill()

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import quorate
 
-from tests.cluster import Cluster
+from tests.harness import Cluster
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -8,7 +8,7 @@ from pathlib import Path
 import quorate
 from quorate.notary import ImmudbWrapper
 
-from tests.cluster import Cluster
+from tests.harness import Cluster
 
 
 def main() -> None:

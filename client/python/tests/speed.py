@@ -26,7 +26,7 @@ from typing import TYPE_CHECKING
 import quorate
 from quorate.notary import ImmudbWrapper
 
-from tests.cluster import Cluster
+from tests.harness import Cluster
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -7,7 +7,7 @@ import quorate
 from quorate import aio
 
 if TYPE_CHECKING:
-    from tests.cluster import Cluster
+    from tests.harness import Cluster
 
 
 def test_calls_run_at_once_and_can_be_cancelled(ledger_name: str) -> None:

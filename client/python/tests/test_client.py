@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from quorate import Ledger
 
-    from tests.cluster import Cluster
+    from tests.harness import Cluster
 
 
 def test_a_value_keeps_what_was_said_about_it(ledger: Ledger) -> None:

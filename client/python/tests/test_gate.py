@@ -11,7 +11,7 @@ from quorate.notary import Decision, GatePolicy, GateResult, authenticate, check
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from tests.cluster import Cluster
+    from tests.harness import Cluster
 
 COMPONENT = "pkg:pypi/demo@1"
 DEFAULTS = GatePolicy('mode = "enforce"')

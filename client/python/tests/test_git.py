@@ -13,7 +13,7 @@ from tests.test_notary import git
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from tests.cluster import Cluster
+    from tests.harness import Cluster
 
 ADA = b"Ada <ada@example.org> 1766076600 +0000"
 SIGNATURE = b"gpgsig -----BEGIN PGP SIGNATURE-----\n \n iQEz\n =abcd\n -----END PGP SIGNATURE-----\n"

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import quorate
 
-from tests.cluster import Cluster
+from tests.harness import Cluster
 from tests.test_processes import in_child
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")

@@ -9,7 +9,7 @@ import quorate
 from git import InvalidGitRepositoryError, Repo
 from quorate.notary import ImmudbWrapper
 
-from tests.cluster import Cluster
+from tests.harness import Cluster
 
 if TYPE_CHECKING:
     from pathlib import Path

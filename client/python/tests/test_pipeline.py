@@ -19,7 +19,7 @@ import pytest
 import quorate
 from quorate.notary import ImmudbWrapper
 
-from tests.cluster import Cluster
+from tests.harness import Cluster
 from tests.test_notary import git
 
 if TYPE_CHECKING:
@@ -77,13 +77,12 @@ class Killer(threading.Thread):
         self.killed = 0
 
     def run(self) -> None:
-        for number in itertools.cycle(self._cluster.nodes):
-            self._cluster.kill(number)
+        for node in itertools.cycle(self._cluster.nodes.values()):
+            node.kill()
             self.killed += 1
             if self._enough.wait(1):
                 return
-            self._cluster.start(number)
-            self._cluster.wait_ready()
+            self._cluster.start()
 
     def stop(self) -> None:
         self._enough.set()
@@ -125,8 +124,7 @@ def test_a_revoked_key_and_an_outage_are_raised(closed_cluster: Cluster, tmp_pat
     for write in (builder.notarize, builder.verified_set, reader.notarize):
         with pytest.raises(quorate.DeniedError):
             write("k", {})
-    for number in closed_cluster.nodes:
-        closed_cluster.kill(number)
+    closed_cluster.close()
     # Only this call does not log in again in immudb_wrapper.
     assert "no replica answered" in reader.verified_get("k")["error"]
     with pytest.raises(quorate.UnavailableError):

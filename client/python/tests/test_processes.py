@@ -22,7 +22,7 @@ from quorate import aio
 from quorate.notary import ImmudbWrapper
 
 if TYPE_CHECKING:
-    from tests.cluster import Cluster
+    from tests.harness import Cluster
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")
 

@@ -7,7 +7,7 @@ import pytest
 import quorate
 from quorate.notary import ImmudbWrapper, authenticate
 
-from tests.cluster import Cluster
+from tests.harness import Cluster
 from tests.test_notary import repository
 
 if TYPE_CHECKING:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 import pytest
 import quorate
 
-from tests.cluster import Cluster
+from tests.harness import Cluster
 from tests.test_processes import in_child
 
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import quorate
 
-from tests.cluster import Cluster
+from tests.harness import Cluster
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -23,7 +23,9 @@ def replaced(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     with Cluster(tmp_path_factory.mktemp("replaced") / "cluster", nodes=1) as cluster:
         cluster.operate("access", "open")
         save_receipt(cluster, "old")
-        cluster.replace(1, 2)
+        cluster.operate("member", "add", str(cluster.join().number), "--promote")
+        cluster.operate("member", "remove", "1")
+        cluster.nodes.pop(1).kill()
         save_receipt(cluster, "new")
         yield cluster
 

@@ -8,7 +8,7 @@ import quorate
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from tests.cluster import Cluster
+    from tests.harness import Cluster
 
 
 @pytest.fixture(autouse=True)
@@ -23,7 +23,7 @@ def test_the_folder_for_clients_is_enough(cluster: Cluster, tmp_path: Path) -> N
     endpoints = cluster.variables()["QUORATE_ENDPOINTS"]
     with quorate.Client(endpoints=endpoints, policy=cluster.folder / "client") as client:
         assert "default" in client.ledgers()
-        assert client.cluster.startswith("test.example/python")
+        assert client.cluster.startswith("test.example/local")
     assert list((tmp_path / "quorate/trust").iterdir())
 
 

@@ -1,7 +1,7 @@
 import pytest
 import quorate
 
-from .cluster import Cluster
+from tests.harness import Cluster
 
 
 def test_the_name_of_a_rotated_trail_is_refused(cluster: Cluster, ledger: quorate.Ledger) -> None:

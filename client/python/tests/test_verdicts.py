@@ -13,7 +13,7 @@ from quorate.notary import ImmudbWrapper, authenticate, unsupport, untrust
 from tests.test_notary import git, repository
 
 if TYPE_CHECKING:
-    from tests.cluster import Cluster
+    from tests.harness import Cluster
 
 __all__ = ["repository"]
 

@@ -1,10 +1,12 @@
 """The nodes of a hardened cluster, its administrator, and the machines of its clients."""
 
 import contextlib
+import os
 import re
 import shutil
 
-from harness import Shell, eventually, free_port, http
+from harness import Node, free_ports
+from shell import Shell, eventually, http
 
 LEDGERS = ("default", "sigstore", "packages")
 # The limit is for a test that would never end, and must not be reached on a busy machine.
@@ -27,36 +29,9 @@ def metric(address, pattern):
     return sum(float(value) for value in re.findall(rf"^{pattern} (\S+)$", text, re.MULTILINE))
 
 
-def is_ready(address):
-    return http("GET", f"http://{address}/readyz").status_code == 200
-
-
-class Node:
-    def __init__(self, admin, number):
-        self.admin, self.number = admin, number
-        client, peer, monitoring = free_port(), free_port(), free_port()
-        self.host = f"127.0.0.1:{client}:{peer}:{monitoring}"
-        self.endpoint, self.http = f"https://127.0.0.1:{client}", f"127.0.0.1:{monitoring}"
-
-    @property
-    def dir(self):
-        return self.admin.dir / f"cluster/node-{self.number}"
-
-    def start(self):
-        self.process = self.admin.start(f"quorate server --config {self.dir}/quorate.toml >&2")
-
-    def wait_until_ready(self):
-        wait(lambda: self.process.poll() is not None or is_ready(self.http))
-        assert self.process.poll() is None, self.process.log.read_text()
-
-    def stop(self):
-        self.process.terminate()
-        assert self.process.wait(SECONDS) == 0, self.process.log.read_text()
-
-    def destroy(self):
-        self.process.kill()
-        self.process.wait()
-        shutil.rmtree(self.dir)
+def destroy(node):
+    node.kill()
+    shutil.rmtree(node.directory)
 
 
 class Site(contextlib.ExitStack):
@@ -66,10 +41,18 @@ class Site(contextlib.ExitStack):
         super().__init__()
         self.dir, self.public, self.clients, self.key_ids = directory, directory / "public", {}, {}
         self.public.mkdir()
+        # The nodes end last, so that the services can finish their writes.
+        self.node_cleanup = self.enter_context(contextlib.ExitStack())
         self.admin = self.machine("admin")
         self.admin.env["QUORATE_CERT"] = "cluster/operator/operator.crt"
         self.admin.env["QUORATE_CERT_KEY"] = "cluster/operator/operator.key"
-        self.nodes = [Node(self.admin, number) for number in (1, 2, 3)]
+        self.nodes = [self.node(number) for number in (1, 2, 3)]
+
+    def node(self, number, ports=None):
+        folder = self.admin.dir / "cluster"
+        node = Node(os.environ["QUORATE_BIN"], folder, number, ports or free_ports(3), self.admin.env)
+        self.node_cleanup.callback(node.kill)
+        return node
 
     def machine(self, name):
         (home := self.dir / name).mkdir()
@@ -97,7 +80,7 @@ class Site(contextlib.ExitStack):
         for node in self.nodes:
             node.start()
         for node in self.nodes:
-            node.wait_until_ready()
+            node.wait_ready()
         self.announce_endpoints()
 
     def announce_endpoints(self):

@@ -6,7 +6,7 @@ import signal
 from datetime import UTC, datetime
 
 from second_year.checks import gateway_serves_the_log_and_the_api
-from second_year.machines import Node, install, metric, wait
+from second_year.machines import destroy, install, metric, wait
 
 
 def work_with_cosignatures_of(new, work, random):
@@ -16,7 +16,7 @@ def work_with_cosignatures_of(new, work, random):
     work.do_round()
     gateway_serves_the_log_and_the_api(work)
     resting.start()
-    resting.wait_until_ready()
+    resting.wait_ready()
     work.services.catch_up()
 
 
@@ -25,17 +25,17 @@ def replace_every_node(work, random):
     # At least one node has failed before it is replaced, and at least one is still running.
     failures = random.sample([True, False, random.random() < 0.5], 3)
     for old, has_failed in zip(random.sample(site.nodes, 3), failures, strict=True):
-        new = Node(admin, max(node.number for node in site.nodes) + 1)
+        new = site.node(max(node.number for node in site.nodes) + 1)
         if has_failed:
-            old.destroy()
+            destroy(old)
         invitation = f"invitation-{new.number}"
         admin.sh(f"quorate member invite --authority cluster/authority --host {new.host} --out {invitation}")
-        work.outsider.sh(f"quorate join --invite {admin.dir / invitation} --dir {new.dir}")
+        work.outsider.sh(f"quorate join --invite {admin.dir / invitation} --dir {new.directory}")
         new.start()
         admin.sh(f"quorate member add {new.number} && quorate member replace {old.number} --by {new.number}")
         if not has_failed:
-            old.destroy()
-        new.wait_until_ready()
+            destroy(old)
+        new.wait_ready()
         site.nodes[site.nodes.index(old)] = new
         site.announce_endpoints()
         work_with_cosignatures_of(new, work, random)
@@ -72,22 +72,22 @@ def rotate_the_authority(work, random):
     install(admin.dir / "both.crt", site.public / "authority.crt")
     for node in site.nodes:
         with reloading(node):
-            install(admin.dir / "both.crt", node.dir / "tls/authority.crt")
+            install(admin.dir / "both.crt", node.directory / "tls/authority.crt")
 
     old_dates = certificate_dates()
     for node in site.nodes:
         with reloading(node):
-            admin.sh(f"quorate certificates renew --authority new/authority --within 1000 {node.dir}")
+            admin.sh(f"quorate certificates renew --authority new/authority --within 1000 {node.directory}")
     renew_operator_certificate(admin, "new/authority")
     wait(lambda: certificate_dates().isdisjoint(old_dates))
 
     admin.sh("mv cluster/authority retired-authority && mv new/authority cluster/ && rm -r new")
-    for directory in (site.public, *(node.dir / "tls" for node in site.nodes)):
+    for directory in (site.public, *(node.directory / "tls" for node in site.nodes)):
         install(admin.dir / "cluster/authority/authority.crt", directory / "authority.crt")
     for node in random.sample(site.nodes, 3):
         node.stop()
         node.start()
-        node.wait_until_ready()
+        node.wait_ready()
     retired = admin.run("quorate checkpoint --cacert retired-authority/authority.crt --timeout 1s", code=None)
     assert retired.returncode != 0, "the nodes still present certificates of the old CA"
     work.services.public_reader.subscribe()

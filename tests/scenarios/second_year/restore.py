@@ -5,8 +5,9 @@ import shutil
 
 import pytest
 
+from harness import is_ready
 from second_year import checks
-from second_year.machines import is_ready
+from second_year.machines import destroy
 from second_year.maintenance import rotate_log_key
 
 
@@ -26,7 +27,7 @@ def write_what_will_be_lost(work):
 
 def destroy_the_cluster(work):
     for node in work.site.nodes:
-        node.destroy()
+        destroy(node)
     # The continuous backup gets no chance to finish an update.
     work.services.backup.process.kill()
     work.services.backup.process.wait()
@@ -39,8 +40,7 @@ def destroy_the_cluster(work):
 def restore_from(work, source):
     """Returns the restored size of the ledger `default`."""
     site = work.site
-    for number, node in enumerate(site.nodes, 1):
-        node.number = number
+    site.nodes = [site.node(number, node.ports) for number, node in enumerate(site.nodes, 1)]
     options = f"--identity {work.services.backup.identity} --policy {site.first_day}/default.policy"
     restored = site.admin.json(f"quorate backup restore {source} --out cluster {options} {site.node_options()}")
     site.start(restored["cluster"])

@@ -4,8 +4,9 @@ import contextlib
 import sqlite3
 import time
 
-from harness import free_port, http, require
-from second_year.machines import LEDGERS, SECONDS, is_ready, metric, wait
+from harness import free_port, is_ready
+from second_year.machines import LEDGERS, SECONDS, metric, wait
+from shell import http, require
 
 GATE_POLICY = b"""ledger = "default"
 

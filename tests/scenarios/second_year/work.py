@@ -5,7 +5,7 @@ import secrets
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness import require
+from shell import require
 
 
 @dataclass
