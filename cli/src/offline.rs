@@ -1,11 +1,9 @@
 //! A client that reads one archived ledger without a cluster (`--offline`).
 
-use std::sync::Arc;
-
 use quorate_admin::backup::Archives;
 use quorate_archive::ArchiveError;
 use quorate_archive_s3::Location;
-use quorate_client::{Client, ClientBuilder, TrustStore};
+use quorate_client::{Client, ClientBuilder};
 use quorate_context::Context;
 use quorate_context::membership::Found;
 use quorate_core::name::LedgerName;
@@ -13,12 +11,12 @@ use quorate_core::name::LedgerName;
 use crate::args::Global;
 use crate::error::CliError;
 
-/// A client for the archive at `location`, and its trust store. The user's policy must accept the archive's checkpoint.
+/// A client for the archive at `location`, without a trust store. The user's policy must accept the archive's checkpoint.
 pub(crate) fn builder(
     global: &Global,
     settings: &Context,
     (archives, location): (&Archives, &Location),
-) -> Result<(ClientBuilder, Arc<dyn TrustStore>), CliError> {
+) -> Result<ClientBuilder, CliError> {
     global.check_trust_variables()?;
     if settings.policy.is_empty() {
         return Err(CliError::usage(
@@ -60,15 +58,6 @@ pub(crate) fn builder(
         "--offline: ledger {name} is read as it was archived, at size {}; later erasures and writes are not seen",
         head.size()
     ));
-    let trust = settings.trust(global.known_only)?;
-    if let Some(warning) = &trust.warning {
-        output.warn(warning);
-    }
-    let builder = Client::builder()
-        .policy(policy.clone())
-        .trust(Arc::clone(&trust.store))
-        .timeout(global.timeout)
-        .on_warning(move |message| output.warn(message))
-        .offline(head, note);
-    Ok((if global.known_only { builder.known_only() } else { builder }, trust.store))
+    let builder = Client::builder().policy(policy.clone()).timeout(global.timeout);
+    Ok(builder.on_warning(move |message| output.warn(message)).offline(head, note))
 }

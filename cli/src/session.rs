@@ -8,8 +8,8 @@ use quorate_archive_s3::Location;
 use quorate_client::{
     ApiKey, Changes, Client, ClientBuilder, Error, Ledger, LogIndex, ReadOptions, TrustStore,
 };
-use quorate_context::Context;
 use quorate_context::identity::identify;
+use quorate_context::{CallOptions, Context};
 use quorate_core::name::LedgerName;
 use quorate_notary::Notary;
 use quorate_trail::names;
@@ -182,7 +182,7 @@ impl Session {
         let (archives, location) = archives.unzip();
         let location = location.flatten();
         let (builder, trust) = match archives.as_ref().zip(location) {
-            Some(archive) => offline::builder(global, &settings, archive)?,
+            Some(archive) => with_trust(global, &settings, offline::builder(global, &settings, archive)?)?,
             None => trusting_builder(global, &settings)?,
         };
         if key.is_none() && location.is_none() {
@@ -269,13 +269,20 @@ pub(crate) fn trusting_builder(
     settings: &Context,
 ) -> Result<(ClientBuilder, Arc<dyn TrustStore>), CliError> {
     global.check_one_identity()?;
-    let builder = client_builder(global, settings)?;
-    let builder = if global.known_only { builder.known_only() } else { builder };
+    with_trust(global, settings, client_builder(global, settings)?)
+}
+
+/// Opens the trust store, and gives it to a client.
+fn with_trust(
+    global: &Global,
+    settings: &Context,
+    builder: ClientBuilder,
+) -> Result<(ClientBuilder, Arc<dyn TrustStore>), CliError> {
     let trust = settings.trust(global.known_only)?;
     if let Some(warning) = &trust.warning {
         global.output().warn(warning);
     }
-    Ok((builder.trust(Arc::clone(&trust.store)), trust.store))
+    Ok((trust.configure(builder), trust.store))
 }
 
 /// A client with everything but its trust store.
@@ -289,14 +296,10 @@ pub(crate) fn client_builder(global: &Global, settings: &Context) -> Result<Clie
     }
     global.check_trust_variables()?;
     let output = global.output();
+    let options =
+        CallOptions { timeout: Some(global.timeout), max_age: global.max_age, act_as: global.act_as.clone() };
     let mut builder =
-        settings.anonymous_builder()?.timeout(global.timeout).on_warning(move |message| output.warn(message));
-    if let Some(limit) = global.max_age {
-        builder = builder.max_age(limit);
-    }
-    if let Some(principal) = &global.act_as {
-        builder = builder.act_as(principal);
-    }
+        options.configure(settings.anonymous_builder()?).on_warning(move |message| output.warn(message));
     // Without a home there is no default directory, and evidence is printed instead.
     if let Ok(directory) = evidence::directory(global, settings) {
         builder = builder.evidence_dir(directory.path());

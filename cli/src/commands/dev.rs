@@ -17,8 +17,8 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_client::{Client, ClientBuilder};
-use quorate_context::policy_files;
+use quorate_client::ClientBuilder;
+use quorate_context::identity::identify;
 use quorate_context::{Context, Contexts, contexts_file, default_dev_dir};
 
 use crate::args::Global;
@@ -145,20 +145,12 @@ async fn serve_console(document: &Document) -> Result<String, CliError> {
 }
 
 fn operator_client(document: &Document) -> Result<ClientBuilder, CliError> {
-    let read = |path: &String| std::fs::read(path).map_err(CliError::io("read", path));
-    let policy = policy_files::load(&document.policies.iter().map(PathBuf::from).collect::<Vec<_>>())?;
-    Ok(Client::builder()
-        .endpoints(&document.endpoints)
-        .policy(policy)
-        .ca_pem(read(&document.cacert)?)
-        .identity_pem(read(&document.cert)?, read(&document.cert_key)?))
+    let context = operator_context(document);
+    Ok(identify(context.anonymous_builder()?, &context, |_, _| {})?)
 }
 
-/// Writes the context of the cluster in the folder. It becomes the default, so that commands need no flags, unless the default is
-/// another cluster: a chosen one, or one of `quorate dev` that runs.
-fn write_context(path: &Path, folder: &Path, document: &Document) -> Result<Written, CliError> {
-    let mut contexts = Contexts::load(path)?;
-    let context = Context {
+fn operator_context(document: &Document) -> Context {
+    Context {
         endpoints: document.endpoints.clone(),
         policy: document.policies.iter().map(PathBuf::from).collect(),
         cacert: Some(document.cacert.clone().into()),
@@ -166,11 +158,19 @@ fn write_context(path: &Path, folder: &Path, document: &Document) -> Result<Writ
         cert_key: Some(document.cert_key.clone().into()),
         trust_dir: Some(document.trust_dir.clone().into()),
         ..Context::default()
-    };
+    }
+}
+
+/// Writes the context of the cluster in the folder. It becomes the default, so that commands need no flags, unless the default is
+/// another cluster: a chosen one, or one of `quorate dev` that runs.
+fn write_context(path: &Path, folder: &Path, document: &Document) -> Result<Written, CliError> {
+    let mut contexts = Contexts::load(path)?;
     let name = context_name(&contexts, folder);
     let of_same_cluster = contexts.contexts.get(&name).filter(|known| folder_of(known) == Some(folder));
-    let context =
-        Context { api_key_file: of_same_cluster.and_then(|known| known.api_key_file.clone()), ..context };
+    let context = Context {
+        api_key_file: of_same_cluster.and_then(|known| known.api_key_file.clone()),
+        ..operator_context(document)
+    };
     let known = &contexts.contexts;
     let kept =
         contexts.default.take().filter(|default| known.get(default).is_some_and(|old| !is_stopped(old)));

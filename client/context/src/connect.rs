@@ -31,7 +31,8 @@ impl Context {
             crate::variables::check_identity()?;
         }
         let builder = identify(self.anonymous_builder()?, self, |_, _| {})?;
-        Ok(builder.evidence_dir(self.evidence_dir()?.path()).trust(Trust::named(&self.trust_path()?)?.store))
+        let builder = builder.evidence_dir(self.evidence_dir()?.path());
+        Ok(Trust::named(&self.trust_path()?, false)?.configure(builder))
     }
 
     /// A builder with only the endpoints, the policy and the transport security. It has no identity, and writes no files.
@@ -56,7 +57,7 @@ impl Context {
     /// Opens the trust store. Unless `known_only` is set, the default store need not be writable.
     pub fn trust(&self, known_only: bool) -> Result<Trust, ContextError> {
         match (&self.trust_dir, default_trust_dir()) {
-            (Some(named), _) => Trust::named(named),
+            (Some(named), _) => Trust::named(named, known_only),
             (None, Ok(default)) => Trust::by_default(&default, known_only),
             (None, Err(_)) => Trust::without_home(trust_dir_of_account(), known_only),
         }

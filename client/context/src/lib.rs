@@ -10,6 +10,7 @@
 //! | select a context by name, or override some of its settings | [`Overrides`] |
 //! | list, add and remove contexts | [`Contexts`], [`contexts_file`] |
 //! | read an environment variable as the command line does | [`variables`] |
+//! | set the timeout, the age limit and the author, or take them from variables | [`CallOptions`] |
 //! | open the trust store | [`Context::trust`], [`Trust`] |
 //! | read and store API keys | [`identity`] |
 //! | find out whose key it is | [`Account`] |
@@ -31,6 +32,7 @@ pub mod identity;
 #[cfg(feature = "job-login")]
 pub mod login;
 pub mod membership;
+mod options;
 mod overrides;
 pub mod policy_files;
 #[cfg(feature = "job-login")]
@@ -45,5 +47,6 @@ pub use directories::{
 };
 pub use duration::{DurationError, parse_duration, parse_nonzero_duration};
 pub use error::{ContextError, UserDirectory};
+pub use options::CallOptions;
 pub use overrides::{Overrides, path_in_list};
 pub use trust::Trust;

@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use quorate_client::{Error, FileTrust, ReadOnlyTrust, TrustStore};
+use quorate_client::{ClientBuilder, Error, FileTrust, ReadOnlyTrust, TrustStore};
 use rustix::fs::{Access, AtFlags, CWD, accessat};
 
 use crate::error::{ContextError, UserDirectory};
@@ -16,16 +16,18 @@ use crate::error::{ContextError, UserDirectory};
 /// An open trust store.
 #[derive(Debug, Clone)]
 pub struct Trust {
-    /// The store, for [`ClientBuilder::trust`](quorate_client::ClientBuilder::trust).
+    /// The store, which [`Trust::configure`] gives to a client.
     pub store: Arc<dyn TrustStore>,
     /// What to tell the user if new checkpoints are kept in memory only.
     pub warning: Option<String>,
+    known_only: bool,
 }
 
 impl Trust {
     /// Opens a directory that the user named, and creates it if necessary.
-    pub fn named(directory: &Path) -> Result<Self, ContextError> {
-        Ok(Self { store: Arc::new(FileTrust::open(directory).map_err(Error::from)?), warning: None })
+    pub fn named(directory: &Path, known_only: bool) -> Result<Self, ContextError> {
+        let store = Arc::new(FileTrust::open(directory).map_err(Error::from)?);
+        Ok(Self { store, warning: None, known_only })
     }
 
     /// Opens the default directory, read-only if this user cannot write to it.
@@ -42,7 +44,7 @@ impl Trust {
                 let reason = format!("the trust store {} cannot be written: {error}", directory.display());
                 Ok(Self::read_only(Some(directory.to_owned()), &reason))
             }
-            _ => Self::named(directory),
+            _ => Self::named(directory, known_only),
         }
     }
 
@@ -54,6 +56,12 @@ impl Trust {
         Ok(Self::read_only(existing, "there is no home directory for the trust store"))
     }
 
+    /// Makes a client use this store, and accept only the ledgers in it if it was opened with `known_only`.
+    pub fn configure(&self, builder: ClientBuilder) -> ClientBuilder {
+        let builder = builder.trust(Arc::clone(&self.store));
+        if self.known_only { builder.known_only() } else { builder }
+    }
+
     fn read_only(directory: Option<PathBuf>, reason: &str) -> Self {
         // A directory that cannot be reached, as in the home of another user, holds nothing that this user stored.
         let store = Arc::new(ReadOnlyTrust::new(directory.filter(|directory| directory.is_dir())));
@@ -61,7 +69,7 @@ impl Trust {
             "{reason}; responses are verified, but the next process will not detect a rollback to before them. Set \
              QUORATE_TRUST_DIR to a writable directory"
         );
-        Self { store, warning: Some(warning) }
+        Self { store, warning: Some(warning), known_only: false }
     }
 }
 
@@ -87,7 +95,7 @@ mod tests {
         assert!(trust.warning.unwrap().contains("/dev/null/trust"));
         assert_eq!(trust.store.load("a/b"), Ok(None));
         Trust::by_default(unwritable, true).unwrap_err();
-        Trust::named(unwritable).unwrap_err();
+        Trust::named(unwritable, false).unwrap_err();
         Trust::without_home(Some(writable), true).unwrap_err();
     }
 

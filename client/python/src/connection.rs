@@ -12,7 +12,7 @@ use quorate_base::time::clock;
 use quorate_client::quorate_core::text::restore;
 use quorate_client::{ApiKey, Client, ClientBuilder, Error, Ledger, Policy};
 use quorate_context::login::Renewal;
-use quorate_context::{Context, ContextError, Trust, endpoint_list, variables};
+use quorate_context::{CallOptions, Context, ContextError, Trust, endpoint_list, variables};
 use quorate_trail::Route;
 use tokio::sync::watch;
 
@@ -130,11 +130,10 @@ struct Made {
 impl Connection {
     /// What is wrong with the settings is said here, and not by the first call.
     pub(crate) fn new(py: Python<'_>, settings: Settings) -> PyResult<Self> {
-        let (trust, known_only) = trust(&settings).map_err(|error| config_error(py, error))?;
+        let trust = trust(&settings).map_err(|error| config_error(py, error))?;
         let (identity, files) = (Identity::of(&settings)?, settings.files.clone());
-        let builder = builder(py, settings)?.trust(trust.store);
         let connection = Self {
-            builder: if known_only { builder.known_only() } else { builder },
+            builder: trust.configure(builder(py, settings)?),
             identity,
             files,
             warning: trust.warning,
@@ -204,41 +203,25 @@ impl Connection {
     }
 }
 
-/// The trust store, and whether it must know a ledger already.
-fn trust(settings: &Settings) -> Result<(Trust, bool), ContextError> {
+fn trust(settings: &Settings) -> Result<Trust, ContextError> {
     let known_only = settings.known_only || variables::known_only()?;
-    let trust = match &settings.trust_dir {
+    match &settings.trust_dir {
         Some(directory) if settings.trust_dir_is_default => Trust::by_default(directory, known_only),
-        Some(directory) => Trust::named(directory),
+        Some(directory) => Trust::named(directory, known_only),
         None => Trust::without_home(None, known_only),
-    };
-    Ok((trust?, known_only))
+    }
 }
 
 fn builder(py: Python<'_>, settings: Settings) -> PyResult<ClientBuilder> {
     let policies = settings.policies.into_iter().map(policy).collect::<PyResult<Vec<_>>>()?;
-    let mut builder = Client::builder().endpoints(endpoint_list(&settings.endpoints)).policies(policies);
-    let timeout = match settings.timeout {
-        Some(given) => Some(seconds(given)?),
-        None => variables::timeout().map_err(|error| config_error(py, error))?,
+    let options = CallOptions {
+        timeout: settings.timeout.map(seconds).transpose()?,
+        max_age: settings.max_age.map(seconds).transpose()?,
+        act_as: settings.act_as,
     };
-    if let Some(timeout) = timeout {
-        builder = builder.timeout(timeout);
-    }
-    let max_age = match settings.max_age {
-        Some(given) => Some(seconds(given)?),
-        None => variables::max_age().map_err(|error| config_error(py, error))?,
-    };
-    if let Some(limit) = max_age {
-        builder = builder.max_age(limit);
-    }
-    let act_as = match settings.act_as {
-        Some(given) => Some(given),
-        None => variables::act_as().map_err(|error| config_error(py, error))?,
-    };
-    if let Some(principal) = act_as {
-        builder = builder.act_as(principal);
-    }
+    let options = options.or_variables().map_err(|error| config_error(py, error))?;
+    let mut builder =
+        options.configure(Client::builder().endpoints(endpoint_list(&settings.endpoints)).policies(policies));
     if let Some(pem) = settings.cacert {
         builder = builder.ca_pem(pem);
     }
