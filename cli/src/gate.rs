@@ -2,14 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_gate::{ConfigError, Decision, Enforcement, Error, Gate, GatePolicy, Refusal, Rule, break_glass};
+use quorate_gate::{
+    ConfigError, Decided, Enforcement, Error, Gate, GatePolicy, Refusal, Rule, Summary, break_glass,
+};
 use quorate_notary::{Artifacts, Outcome, Requirements};
-use serde::Serialize;
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::evidence;
-use crate::output::json::Checkpoint;
 use crate::output::text;
 use crate::process::block_on;
 use crate::session::Session;
@@ -24,32 +24,7 @@ pub(crate) struct BreakGlassArgs {
 
 /// The decisions of one command so far.
 pub(crate) struct Checks {
-    break_glass: Option<String>,
-    rows: Vec<Row>,
-    checkpoints: Vec<Checkpoint>,
-}
-
-/// The document `gate`.
-#[derive(Debug, Serialize)]
-struct Document<'a> {
-    allowed: bool,
-    break_glass: Option<&'a str>,
-    artifacts: &'a [Row],
-    checkpoints: &'a [Checkpoint],
-}
-
-#[derive(Debug, Serialize)]
-struct Row {
-    name: String,
-    sha256: Option<String>,
-    ledger: Option<String>,
-    status: &'static str,
-    allowed: bool,
-    mode: &'static str,
-    reused: bool,
-    refusals: Vec<Refusal>,
-    #[serde(skip)]
-    enforcement: Enforcement,
+    pub(crate) summary: Summary,
 }
 
 impl From<ConfigError> for CliError {
@@ -113,23 +88,20 @@ pub(crate) fn check_settings(global: &Global, policy: &GatePolicy) -> Result<(),
     }
 }
 
+/// The exit code for the worst verdict of a command.
+pub(crate) const fn exit(outcome: Outcome, is_detailed: bool) -> Exit {
+    match (outcome, is_detailed) {
+        (Outcome::Passed, _) => Exit::Done,
+        (_, false) => Exit::NotFound,
+        (Outcome::Untrusted, true) => Exit::Untrusted,
+        (Outcome::Unknown, true) => Exit::Unknown,
+        (Outcome::Unsupported, true) => Exit::Unsupported,
+    }
+}
+
 impl Checks {
     pub(crate) fn new(args: &BreakGlassArgs) -> Self {
-        let break_glass = args.break_glass.clone().filter(|reason| !reason.trim().is_empty());
-        Self { break_glass, rows: Vec::new(), checkpoints: Vec::new() }
-    }
-
-    pub(crate) const fn is_break_glass(&self) -> bool {
-        self.break_glass.is_some()
-    }
-
-    pub(crate) const fn is_empty(&self) -> bool {
-        self.rows.is_empty()
-    }
-
-    /// Adds an artifact that no policy covers. Break-glass does not apply, because the mistake is on this machine.
-    pub(crate) fn refuse(&mut self, decision: Decision) {
-        self.rows.push(Row::new(decision, None, Enforcement::Enforce));
+        Self { summary: Summary::new(args.break_glass.clone()) }
     }
 
     pub(crate) async fn check(
@@ -140,7 +112,6 @@ impl Checks {
         artifacts: &Artifacts,
     ) -> Result<(), CliError> {
         check_settings(global, &policy)?;
-        let enforcement = policy.enforcement(self.break_glass.is_some());
         let gate =
             Gate::new(&session.client, policy, &session.ledger_name, results_directory(global).as_deref());
         let report = gate.check(artifacts).await;
@@ -153,8 +124,8 @@ impl Checks {
             session.output.warn(&crate::error::evidence_advice(&file));
         }
         let overridden: Vec<_> = report.decisions.iter().filter(|it| !it.refusals.is_empty()).collect();
-        if let Some(reason) = &self.break_glass
-            && enforcement == Enforcement::BreakGlass
+        if let Some(reason) = &self.summary.break_glass
+            && self.summary.enforcement(&gate) == Enforcement::BreakGlass
             && !overridden.is_empty()
         {
             let directory = global.settings()?.trust_path()?;
@@ -162,21 +133,13 @@ impl Checks {
             let log = directory.join(break_glass::LOG);
             session.output.warn(&format!("break-glass is in use, and is recorded in {}", log.display()));
         }
-        self.checkpoints.extend(report.checkpoint.as_deref().map(Checkpoint::of));
-        let ledger = || Some(gate.ledger().to_owned());
-        self.rows.extend(report.decisions.into_iter().map(|it| Row::new(it, ledger(), enforcement)));
+        self.summary.add(&gate, report);
         Ok(())
     }
 
     pub(crate) fn finish(&self, global: &Global, detailed_exit_codes: bool) -> Result<Exit, CliError> {
         let exit = self.exit(detailed_exit_codes);
-        let document = Document {
-            allowed: exit == Exit::Done,
-            break_glass: self.break_glass.as_deref(),
-            artifacts: &self.rows,
-            checkpoints: &self.checkpoints,
-        };
-        match global.output().result("gate", &document, |_| self.text()) {
+        match global.output().result("gate", &self.summary, |_| self.text()) {
             // That error has exit code 0, and a closed pipe must not open the gate.
             Ok(_) | Err(CliError::ReaderGone) => Ok(exit),
             Err(error) => Err(error),
@@ -185,16 +148,13 @@ impl Checks {
 
     /// A false response matters most, and a proven verdict more than the lack of one.
     fn exit(&self, is_detailed: bool) -> Exit {
-        let stopping =
-            || self.rows.iter().flat_map(|row| row.refusals.iter().filter(|it| it.stops(row.enforcement)));
-        let has = |rule| stopping().any(|it| it.rule == rule);
+        let has = |rule| self.summary.stopping().any(|it| it.rule == rule);
         let is_verdict = |it: &&Refusal| !it.rule.is_failure() || it.rule == Rule::Unreadable;
-        match stopping().filter(is_verdict).map(|it| it.outcome).max() {
+        match self.summary.stopping().filter(is_verdict).map(|it| it.outcome).max() {
             _ if has(Rule::Unverified) || has(Rule::MaxAge) => Exit::Unverified,
-            Some(_) if !is_detailed => Exit::NotFound,
-            Some(Outcome::Untrusted) => Exit::Untrusted,
-            Some(Outcome::Unsupported) => Exit::Unsupported,
-            Some(Outcome::Unknown | Outcome::Passed) => Exit::Unknown,
+            // A refusal must never end with the code 0.
+            Some(Outcome::Passed) => exit(Outcome::Unknown, is_detailed),
+            Some(outcome) => exit(outcome, is_detailed),
             None if has(Rule::Failed) => Exit::Error,
             None if has(Rule::Unavailable) => Exit::Unavailable,
             None => Exit::Done,
@@ -203,17 +163,18 @@ impl Checks {
 
     fn text(&self) -> String {
         let mut text = String::new();
-        for row in &self.rows {
+        let rows = &self.summary.artifacts;
+        for row in rows {
             for refusal in &row.refusals {
-                let word = match row.enforcement {
-                    _ if refusal.stops(row.enforcement) => "refused",
+                let word = match row.mode {
+                    _ if refusal.stops(row.mode) => "refused",
                     Enforcement::BreakGlass => "break-glass",
                     Enforcement::Enforce | Enforcement::Report => "report only",
                 };
                 text.push_str(&format!("{word}: {refusal}\n"));
             }
         }
-        let number = |is: fn(&Row) -> bool| self.rows.iter().filter(|row| is(row)).count();
+        let number = |is: fn(&Decided) -> bool| rows.iter().filter(|row| is(row)).count();
         let notes = [
             (number(|row| !row.allowed), "refused"),
             (number(|row| row.allowed && !row.refusals.is_empty()), "allowed despite the policy"),
@@ -223,23 +184,7 @@ impl Checks {
         let notes = notes.iter().filter(|(number, _)| *number > 0);
         let notes: Vec<_> =
             notes.map(|(number, note)| format!("{} {note}", text::thousands(*number))).collect();
-        format!("{text}Quorate checked {}: {}\n", text::count(self.rows.len(), "artifact"), notes.join(", "))
-    }
-}
-
-impl Row {
-    fn new(decision: Decision, ledger: Option<String>, enforcement: Enforcement) -> Self {
-        Self {
-            status: decision.verdict().word(),
-            allowed: decision.passes(enforcement),
-            name: decision.name,
-            sha256: decision.sha256.map(|digest| digest.to_string()),
-            ledger,
-            mode: enforcement.word(),
-            reused: decision.is_reused,
-            refusals: decision.refusals,
-            enforcement,
-        }
+        format!("{text}Quorate checked {}: {}\n", text::count(rows.len(), "artifact"), notes.join(", "))
     }
 }
 
@@ -250,12 +195,11 @@ mod tests {
 
     #[test]
     fn the_document_keeps_its_form() {
-        let decision = Decision::refused(Refusal::new(Rule::Untrusted, "a", "why", "what"));
-        let artifacts = &[Row::new(decision, golden::some("default"), Enforcement::Report)];
-        let document =
-            Document { allowed: true, break_glass: None, artifacts, checkpoints: &[golden::checkpoint()] };
+        let mut document = Summary::new(None);
+        document.refuse(Refusal::new(Rule::Untrusted, "a", "why", "what"));
+        document.checkpoints.push(golden::checkpoint());
         let expected = format!(
-            r#"{{"schema": 1,"kind": "gate","allowed": true,"break_glass": null,"artifacts": [{{"name": "a","sha256": null,"ledger": "default","status": "untrusted","allowed": true,"mode": "report","reused": false,"refusals": [{{"rule": "untrusted","artifact": "a","reason": "why","next": "what","verdict": "untrusted"}}]}}],"checkpoints": [{{{CHECKPOINT}}}]}}"#
+            r#"{{"schema": 1,"kind": "gate","allowed": false,"break_glass": null,"artifacts": [{{"name": "a","sha256": null,"ledger": null,"status": "untrusted","allowed": false,"mode": "enforce","reused": false,"refusals": [{{"rule": "untrusted","artifact": "a","reason": "why","next": "what","verdict": "untrusted"}}]}}],"checkpoints": [{{{CHECKPOINT}}}]}}"#
         );
         assert_eq!(compact("gate", &document), expected);
     }

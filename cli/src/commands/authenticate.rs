@@ -6,17 +6,14 @@ use std::time::Duration;
 
 use quorate_base::time::clock::Stopwatch;
 use quorate_client::Hash;
-use quorate_notary::{Authentication, Finding, Outcome, Refusal, Requirements, Verdict, receipt_file};
+use quorate_notary::{Authentication, Finding, Outcome, Refusal, Requirements, report};
 use quorate_sigstore::{Bundle, CheckedBundle};
-use serde::Serialize;
 
 use super::notarize::LISTED;
 use crate::args::{ArtifactArgs, Global, LogArgs, parse_key_id, read_file};
 use crate::error::{CliError, Exit};
-use crate::gate::{BreakGlassArgs, Checks, policy, with_session};
-use crate::output::json::{self, Checkpoint};
-use crate::output::notary::warnings;
-use crate::output::profile::Concern;
+use crate::gate::{BreakGlassArgs, Checks, exit, policy, with_session};
+use crate::output::notary::Timed;
 use crate::output::{Table, text, time};
 use crate::session::{Session, online};
 use crate::{attached, membership};
@@ -111,53 +108,6 @@ enum Allow {
     Unknown,
 }
 
-/// The document `authentication`.
-#[derive(Debug, Serialize)]
-struct Document {
-    ledger: String,
-    trusted: bool,
-    verdict: Outcome,
-    demanded_signer: Option<String>,
-    demanded_author: Option<String>,
-    artifacts: Vec<Answer>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    unchecked: Vec<UncheckedEntry>,
-    not_trusted: String,
-    seconds: String,
-    verified: bool,
-    checkpoint: Option<Checkpoint>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    warnings: Vec<String>,
-}
-
-#[derive(Debug, Serialize)]
-struct Answer {
-    #[serde(flatten)]
-    artifact: json::Artifact,
-    /// The name in the record that the answer rests on: maybe that of another file with the same bytes.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    recorded_as: Option<String>,
-    /// The artifact whose attached SBOM lists it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    component_of: Option<String>,
-    /// The other identity whose record decided the status.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    withdrawn_as: Option<String>,
-    /// The advisory whose range decided the status.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    advisory: Option<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    concerns: Vec<Concern>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    refusals: Vec<Refusal>,
-}
-
-#[derive(Debug, Serialize)]
-struct UncheckedEntry {
-    name: String,
-    reason: String,
-}
-
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let mut checks = Checks::new(&args.break_glass);
     let requirements = Requirements {
@@ -168,7 +118,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         allow_unknown_components: args.allow.contains(&Allow::Unknown),
         allow_unsupported_components: args.allow.contains(&Allow::Unsupported),
     };
-    if args.gate.is_some() || checks.is_break_glass() {
+    if args.gate.is_some() || checks.summary.break_glass.is_some() {
         if !args.bundle.is_empty() || args.receipt_dir.is_some() || global.single_ledger {
             return Err(CliError::usage(
                 "--break-glass (or QUORATE_BREAK_GLASS) cannot be combined with --bundle, --receipt-dir or --single-ledger",
@@ -196,7 +146,16 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             notary.save_receipts(&authentication, directory).await?;
             membership::save_in(session, directory).await;
         }
-        report(session, args, &authentication, warnings(&artifacts), watch.elapsed())
+        let receipt_dir = args.receipt_dir.as_deref();
+        let report = report::Authentication::new(
+            &session.ledger_name,
+            &authentication,
+            &artifacts,
+            &requirements,
+            receipt_dir,
+        );
+        show(session, &authentication, report, watch.elapsed())?;
+        Ok(exit(authentication.outcome(), args.detailed_exit_codes))
     })
 }
 
@@ -232,42 +191,19 @@ async fn verify_bundles(session: &Session, args: &Args) -> Result<Vec<CheckedBun
     Ok(verified)
 }
 
-fn report(
+fn show(
     session: &Session,
-    args: &Args,
     authentication: &Authentication,
-    warnings: Vec<String>,
+    report: report::Authentication,
     elapsed: Duration,
-) -> Result<Exit, CliError> {
-    let checkpoint = authentication.checkpoint.as_deref();
-    let (rows, unchecked) = (&authentication.findings, &authentication.unchecked);
-    let not_trusted =
-        rows.iter().filter(|row| row.assessment.verdict != Verdict::Trusted).count() + unchecked.len();
+) -> Result<(), CliError> {
+    let Authentication { findings: rows, unchecked, checkpoint, .. } = authentication;
     let refused = rows.iter().filter(|row| row.outcome != Outcome::Passed).count() + unchecked.len();
-    let verdict = authentication.outcome();
-    let document = Document {
-        ledger: session.ledger_name.clone(),
-        trusted: not_trusted == 0,
-        verdict,
-        demanded_signer: args.signer.clone(),
-        demanded_author: args.author.clone(),
-        artifacts: rows.iter().map(|row| entry(row, args)).collect(),
-        unchecked: unchecked
-            .iter()
-            .map(|entry| UncheckedEntry {
-                name: entry.path.display().to_string(),
-                reason: entry.reason.clone(),
-            })
-            .collect(),
-        not_trusted: not_trusted.to_string(),
-        seconds: time::seconds_exact(elapsed),
-        verified: checkpoint.is_some(),
-        checkpoint: checkpoint.map(Checkpoint::of),
-        warnings,
-    };
+    let allowed = report.not_trusted.saturating_sub(refused);
+    let document = Timed { report, seconds: time::seconds_exact(elapsed) };
     session.output.result("authentication", &document, |_| {
-        let summary = summary(rows.len() + unchecked.len(), refused, not_trusted.saturating_sub(refused));
-        let proof = text::proof(checkpoint);
+        let summary = summary(rows.len() + unchecked.len(), refused, allowed);
+        let proof = text::proof(checkpoint.as_deref());
         format!("{}{summary}, in {}; {proof}\n", table(authentication), time::seconds(elapsed))
     })?;
     let mut steps = BTreeSet::new();
@@ -278,38 +214,7 @@ fn report(
     if !unchecked.is_empty() {
         session.output.hint("name a link itself to check its target, or leave it out with --exclude");
     }
-    Ok(match (verdict, args.detailed_exit_codes) {
-        (Outcome::Passed, _) => Exit::Done,
-        (_, false) => Exit::NotFound,
-        (Outcome::Untrusted, true) => Exit::Untrusted,
-        (Outcome::Unknown, true) => Exit::Unknown,
-        (Outcome::Unsupported, true) => Exit::Unsupported,
-    })
-}
-
-fn entry(row: &Finding, args: &Args) -> Answer {
-    let Finding { artifact, assessment, .. } = row;
-    let directory = args.receipt_dir.as_deref().filter(|_| assessment.written.is_some());
-    let artifact = json::Artifact {
-        name: artifact.name.clone(),
-        artifact: artifact.kind.word(),
-        sha256: artifact.key(),
-        status: assessment.verdict.word(),
-        claimed_signer: assessment.claimed_signer.clone(),
-        index: assessment.written.map(|(index, _)| index.to_string()),
-        revision: assessment.written.map(|(_, revision)| revision.to_string()),
-        receipt: directory
-            .map(|directory| receipt_file(directory, &assessment.key.to_string()).display().to_string()),
-    };
-    Answer {
-        artifact,
-        recorded_as: assessment.recorded_as.clone(),
-        component_of: row.component_of.clone(),
-        withdrawn_as: assessment.withdrawn_as.as_ref().map(ToString::to_string),
-        advisory: assessment.advisory.clone(),
-        concerns: row.concerns.iter().map(Concern::of).collect(),
-        refusals: row.refusals.clone(),
-    }
+    Ok(())
 }
 
 fn summary(total: usize, refused: usize, allowed: usize) -> String {
@@ -363,30 +268,33 @@ mod tests {
 
     #[test]
     fn the_document_keeps_its_form() {
-        let document = Document {
+        let report = report::Authentication {
             ledger: "default".into(),
+            passed: true,
             trusted: true,
             verdict: Outcome::Passed,
             demanded_signer: None,
             demanded_author: None,
-            artifacts: vec![Answer {
+            artifacts: vec![report::Finding {
                 artifact: golden::artifact(),
+                reason: "r".into(),
                 recorded_as: None,
-                component_of: None,
                 withdrawn_as: None,
+                component_of: None,
                 advisory: None,
                 concerns: Vec::new(),
                 refusals: Vec::new(),
             }],
             unchecked: Vec::new(),
-            not_trusted: "0".into(),
-            seconds: "0.213".into(),
+            not_trusted: 0,
             verified: true,
             checkpoint: Some(golden::checkpoint()),
             warnings: Vec::new(),
         };
+        let document = Timed { report, seconds: "0.213".into() };
+        let artifact = ARTIFACT.trim_end_matches('}');
         let expected = format!(
-            r#"{{"schema": 1,"kind": "authentication","ledger": "default","trusted": true,"verdict": "passed","demanded_signer": null,"demanded_author": null,"artifacts": [{ARTIFACT}],"not_trusted": "0","seconds": "0.213","verified": true,"checkpoint": {{{CHECKPOINT}}}}}"#
+            r#"{{"schema": 1,"kind": "authentication","ledger": "default","passed": true,"trusted": true,"verdict": "passed","demanded_signer": null,"demanded_author": null,"artifacts": [{artifact},"reason": "r","component_of": null,"advisory": null,"concerns": [],"refusals": []}}],"not_trusted": "0","verified": true,"checkpoint": {{{CHECKPOINT}}},"seconds": "0.213"}}"#
         );
         assert_eq!(compact("authentication", &document), expected);
     }

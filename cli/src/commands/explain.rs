@@ -4,23 +4,16 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use quorate_gate::Gate;
-use quorate_notary::rule::Profile;
-use quorate_notary::{Artifact, Notary, PackageRange, Requirements};
+use quorate_notary::{PackageRange, Requirements};
 
 use crate::args::{Global, hash_named};
 use crate::error::{CliError, Exit};
 use crate::gate::{check_settings, policy};
-use crate::output::json::Checkpoint;
 use crate::output::text;
 use crate::session::online;
 
-mod authors;
-mod chain;
 mod layout;
 mod ranges;
-
-use authors::Authors;
-use chain::{Context, Document};
 
 /// Show why a gate refuses or allows an artifact, and how to lift a refusal
 #[derive(Debug, clap::Args)]
@@ -55,7 +48,6 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let policy = policy(global, args.gate.as_deref(), &Requirements::default())?;
     check_settings(global, &policy)?;
     online(global, async |session| {
-        let enforcement = policy.enforcement(false);
         // Without a directory, the gate neither saves nor reuses results for an outage.
         let gate = Gate::new(&session.client, policy, &session.ledger_name, None);
         session.client.ledger(gate.ledger()).require_unrotated().await?;
@@ -64,51 +56,81 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             Ok(Some(range)) => ranges::known_versions(&session.for_ledger(gate.ledger()), &range).await?,
             _ => hash_named(&args.artifact, &args.exclude, session.output).await?,
         };
-        let report = gate.check(&artifacts).await;
-        if let Some(failure) = report.failure {
-            return Err(failure.into());
-        }
-        let ledger = session.client.ledger(gate.ledger());
-        let notary = Notary::new(ledger.clone()).with_max_memory(gate.policy().max_memory);
-        let all = [artifacts.all(), artifacts.subjects()].concat();
-        let mut lookup = notary.lookup(&all).with_signers();
-        let reviews = lookup.review(&all).await?;
-        let profiles = lookup.examine(&reviews).await?;
-        let authors = Authors::read(&ledger, &lookup, &profiles).await?;
-        drop(lookup);
-        let context = Context {
-            authors,
-            by_hash: examine_by_hash(&notary, &profiles).await?,
-            argument: &args.artifact.to_string_lossy(),
-            ledger: gate.ledger(),
-            enforcement,
-        };
-        let mut explanations = Vec::new();
-        for (profile, decision) in profiles.iter().zip(&report.decisions) {
-            // What an SBOM describes needs no record, and matters only if it is withdrawn.
-            if !profile.review.artifact.is_sbom_subject() || !decision.refusals.is_empty() {
-                explanations.push(context.explain(profile, decision));
-            }
-        }
-        for refusal in report.decisions.iter().skip(profiles.len()).flat_map(|it| &it.refusals) {
-            session.output.warn(&refusal.to_string());
-        }
-        let document = Document {
-            ledger: gate.ledger().to_owned(),
-            gate: args.gate.as_ref().map(|path| path.display().to_string()),
-            allowed: report.decisions.iter().all(|decision| decision.passes(enforcement)),
-            artifacts: explanations,
-            checkpoint: report.checkpoint.as_deref().map(Checkpoint::of),
-        };
-        session.output.result("explanation", &document, layout::text)?;
-        session.output.hint(&text::proof(report.checkpoint.as_deref()));
+        let mut explanation = gate.explain(&artifacts, &args.artifact.to_string_lossy()).await?;
+        explanation.gate = args.gate.as_ref().map(|path| path.display().to_string());
+        explanation.unexplained.iter().for_each(|refusal| session.output.warn(&refusal.to_string()));
+        session.output.result("explanation", &explanation, layout::text)?;
+        session.output.hint(&text::proof(explanation.certified.as_deref()));
         Ok(Exit::Done)
     })
 }
 
-/// What the bare hashes of these artifacts lead to. One lookup for both would attribute a file's other digests to its hash too.
-async fn examine_by_hash(notary: &Notary, profiles: &[Profile]) -> Result<Vec<Profile>, CliError> {
-    let with_documents = profiles.iter().filter(|profile| !profile.documents.is_empty());
-    let hashes: Vec<_> = with_documents.map(|it| Artifact::from_hash(it.review.artifact.sha256)).collect();
-    Ok(notary.examine(&hashes).await?)
+#[cfg(test)]
+mod tests {
+    use quorate_gate::explanation::{Authorship, Explained, Explanation, StoredDocument, Withdrawal};
+    use quorate_notary::{Outcome, report};
+
+    use crate::output::golden::{compact, some};
+
+    #[test]
+    fn the_document_keeps_its_form() {
+        let authorship =
+            Authorship { index: "5".into(), time: "t".into(), author: some("ci"), signed_by: None };
+        let document = report::Document {
+            origin: "attached",
+            sha256: some("01"),
+            key: "00".into(),
+            index: "5".into(),
+            components: some("1"),
+            predicate_type: None,
+            problem: None,
+        };
+        let withdrawal = Withdrawal {
+            component: some("lib"),
+            listed_in: vec!["01".into()],
+            withdrawn_as: None,
+            advisory: None,
+            sha256: "02".into(),
+            status: "untrusted",
+            description: "d".into(),
+            recorded: None,
+            reason: some("why"),
+            lift: some("l"),
+            outcome: Outcome::Untrusted,
+            is_stated: true,
+        };
+        let explanation = Explained {
+            name: "a".into(),
+            sha256: "00".into(),
+            status: "trusted",
+            allowed: false,
+            identities: vec!["hash:00".into()],
+            approvals: vec![authorship],
+            documents: vec![StoredDocument { document, path: Vec::new(), stored: None, retract: "r".into() }],
+            withdrawals: vec![withdrawal],
+            advisories: Vec::new(),
+            refusals: Vec::new(),
+        };
+        let artifacts = vec![explanation];
+        let document = Explanation {
+            ledger: "default".into(),
+            gate: None,
+            allowed: false,
+            artifacts,
+            checkpoint: None,
+            certified: None,
+            unexplained: Vec::new(),
+        };
+        let expected = concat!(
+            r#"{"schema": 1,"kind": "explanation","ledger": "default","gate": null,"allowed": false,"artifacts": [{"name": "a","#,
+            r#""sha256": "00","status": "trusted","allowed": false,"identities": ["hash:00"],"#,
+            r#""approvals": [{"index": "5","time": "t","author": "ci","signed_by": null}],"#,
+            r#""documents": [{"origin": "attached","sha256": "01","key": "00","index": "5","components": "1","#,
+            r#""predicate_type": null,"problem": null,"stored": null,"retract": "r"}],"#,
+            r#""withdrawals": [{"component": "lib","listed_in": ["01"],"withdrawn_as": null,"sha256": "02","#,
+            r#""status": "untrusted","description": "d","recorded": null,"reason": "why","lift": "l"}],"#,
+            r#""refusals": []}],"checkpoint": null}"#
+        );
+        assert_eq!(compact("explanation", &document), expected);
+    }
 }

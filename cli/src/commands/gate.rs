@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use quorate_client::files::read_list;
-use quorate_gate::Decision;
 use quorate_gate::packages::{PackageFile, Repositories, apt, hash};
 
 use crate::args::Global;
@@ -71,7 +70,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             }
         }
     }
-    if checks.is_empty() && !global.output().is_document() {
+    if checks.summary.artifacts.is_empty() && !global.output().is_document() {
         Ok(Exit::Done)
     } else {
         checks.finish(global, false)
@@ -88,7 +87,7 @@ fn check(
     for file in files {
         match repositories.policies(file) {
             Ok(paths) => paths.into_iter().for_each(|path| by_policy.entry(path).or_default().push(file)),
-            Err(refusal) => checks.refuse(Decision::refused(refusal)),
+            Err(refusal) => checks.summary.refuse(refusal),
         }
     }
     let policies =

@@ -5,13 +5,14 @@ use std::path::PathBuf;
 
 use quorate_client::HistoryEntry;
 use quorate_client::files::write_atomically;
-use quorate_notary::{Inspection, Notary, Record, Verdict};
+use quorate_notary::rule::Concern;
+use quorate_notary::{Inspection, Notary, Record, Verdict, report};
 use serde::Serialize;
 
 use crate::args::{Global, LogArgs, TimeRangeArgs};
 use crate::error::{CliError, Exit};
 use crate::output::json::{Artifact, Bytes, Checkpoint, Item};
-use crate::output::{Table, profile, text, time};
+use crate::output::{Table, text, time};
 use crate::session::online;
 
 mod signed;
@@ -66,9 +67,9 @@ struct Document {
     #[serde(skip_serializing_if = "Option::is_none")]
     status_now: Option<&'static str>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    sboms: Vec<profile::Document>,
+    sboms: Vec<report::Document>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    concerns: Vec<profile::Concern>,
+    concerns: Vec<Concern>,
     #[serde(flatten)]
     signed: Signed,
     verified: bool,
@@ -112,12 +113,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
                 .collect(),
             status_now: inspection.finding.as_ref().map(|finding| finding.assessment.verdict.word()),
             sboms: sboms(&notary, &inspection).await?,
-            concerns: inspection
-                .finding
-                .iter()
-                .flat_map(|it| &it.concerns)
-                .map(profile::Concern::of)
-                .collect(),
+            concerns: inspection.finding.iter().flat_map(|it| it.concerns.clone()).collect(),
             signed: Signed::find(session, &inspection, &args.log, range, args.save_attestations.as_deref())
                 .await?,
             verified: read.checkpoint.is_some(),
@@ -132,14 +128,14 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
 }
 
 /// The SBOMs of all the artifact's identities, and the documents that cannot be read and may have been SBOMs.
-async fn sboms(notary: &Notary, inspection: &Inspection) -> Result<Vec<profile::Document>, CliError> {
+async fn sboms(notary: &Notary, inspection: &Inspection) -> Result<Vec<report::Document>, CliError> {
     let Some(finding) = &inspection.finding else { return Ok(Vec::new()) };
     let profiles = notary.examine(std::slice::from_ref(&finding.artifact)).await?;
-    let documents = profiles.iter().flat_map(|it| &it.documents).map(profile::Document::of);
+    let documents = profiles.iter().flat_map(|it| &it.documents).map(report::Document::of);
     Ok(documents.filter(|it| it.predicate_type.is_none()).collect())
 }
 
-fn sbom_table(sboms: &[profile::Document]) -> String {
+fn sbom_table(sboms: &[report::Document]) -> String {
     if sboms.is_empty() {
         return String::new();
     }

@@ -1,8 +1,7 @@
 //! `quorate list`: the records about artifacts in a span of time.
 
-use std::collections::BTreeMap;
-
-use quorate_notary::{Filter, ListedRecord, Status};
+use quorate_notary::report::ListedRecord;
+use quorate_notary::{Filter, Status};
 use serde::Serialize;
 
 use crate::args::{Global, TimeRangeArgs, parse_attribute};
@@ -76,17 +75,6 @@ struct Head {
     until: Option<String>,
 }
 
-#[derive(Debug, Serialize)]
-struct Row {
-    #[serde(flatten)]
-    artifact: Artifact,
-    time: String,
-    author: Option<String>,
-    status_now: &'static str,
-    latest: bool,
-    metadata: BTreeMap<String, serde_json::Value>,
-}
-
 /// The document `records` after its list.
 #[derive(Debug, Serialize)]
 struct Tail {
@@ -112,11 +100,11 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         let (mut count, mut complete) = (0, true);
         while let Some(page) = next {
             complete = page.len() <= limit - count;
-            let rows: Vec<Row> = page.into_iter().take(limit - count).map(Row::of).collect();
+            let rows: Vec<_> = page.into_iter().take(limit - count).map(ListedRecord::from).collect();
             count += rows.len();
             listing.items(&rows)?;
             if !output.is_document() {
-                rows.iter().for_each(|row| table.row(row.cells()));
+                rows.iter().for_each(|row| table.row(cells(row)));
                 output.text(&table.take_block())?;
             }
             next = if complete { records.next_page().await? } else { None };
@@ -152,23 +140,10 @@ impl Args {
     }
 }
 
-impl Row {
-    fn of(listed: ListedRecord) -> Self {
-        Self {
-            artifact: Artifact::of_record(&listed.record, listed.index, listed.revision),
-            time: time::rfc3339(listed.time),
-            author: listed.author,
-            status_now: listed.current.word(),
-            latest: listed.latest,
-            metadata: listed.record.metadata,
-        }
-    }
-
-    fn cells(&self) -> [&str; 7] {
-        let Artifact { status, name, claimed_signer, sha256, .. } = &self.artifact;
-        let [author, signer] = [&self.author, claimed_signer].map(|name| name.as_deref().unwrap_or_default());
-        [&self.time, status, self.status_now, name, author, signer, sha256]
-    }
+fn cells(row: &ListedRecord) -> [&str; 7] {
+    let Artifact { status, name, claimed_signer, sha256, .. } = &row.artifact;
+    let [author, signer] = [&row.author, claimed_signer].map(|name| name.as_deref().unwrap_or_default());
+    [&row.time, status, row.status_now, name, author, signer, sha256]
 }
 
 #[cfg(test)]
@@ -178,7 +153,7 @@ mod tests {
 
     #[test]
     fn a_row_keeps_its_form() {
-        let row = Row {
+        let row = ListedRecord {
             artifact: artifact(),
             time: "t".into(),
             author: None,

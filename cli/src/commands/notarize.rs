@@ -1,19 +1,18 @@
 //! `quorate notarize`: records artifacts as trusted.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_base::time::clock::Stopwatch;
-use quorate_notary::{Claim, NotarizeOptions, Recorded, Status, receipt_file};
-use serde::Serialize;
+use quorate_notary::report::Notarization;
+use quorate_notary::{NotarizeOptions, Recorded, Status};
 
 use crate::args::{ArtifactArgs, Global, RecordArgs};
 use crate::error::{CliError, Exit};
 use crate::membership;
-use crate::output::json::{Artifact, Checkpoint};
-use crate::output::notary::warnings;
+use crate::output::notary::Timed;
 use crate::output::{Table, text, time};
-use crate::session::{Session, online};
+use crate::session::online;
 
 /// Up to this many artifacts are listed one by one for people; documents always list all.
 pub(super) const LISTED: usize = 20;
@@ -60,24 +59,6 @@ pub(crate) struct Args {
     retrust: bool,
 }
 
-/// The documents `notarization` and `retraction`.
-#[derive(Debug, Serialize)]
-struct Document<T> {
-    ledger: String,
-    /// The status that was recorded.
-    status: &'static str,
-    artifacts: Vec<Artifact>,
-    distinct: String,
-    transactions: String,
-    size: String,
-    seconds: String,
-    checkpoint: Option<Checkpoint>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    warnings: Vec<String>,
-    #[serde(flatten)]
-    additions: T,
-}
-
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     online(global, async |session| {
         let watch = Stopwatch::start();
@@ -100,81 +81,34 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         if let Some(directory) = &args.receipt_dir {
             membership::save_in(session, directory).await;
         }
-        report(session, &recorded, &options.claim, args.receipt_dir.as_deref(), watch.elapsed(), ())
+        let elapsed = watch.elapsed();
+        let report =
+            Notarization::new(&session.ledger_name, &recorded, &options.claim, args.receipt_dir.as_deref());
+        let document = Timed { report, seconds: time::seconds_exact(elapsed) };
+        session.output.result("notarization", &document, |_| describe(&recorded, elapsed))
     })
 }
 
-/// Prints the result of `notarize`, `untrust` or `unsupport`. The fields of `additions` become part of the document.
-pub(super) fn report(
-    session: &Session,
-    recorded: &Recorded,
-    claim: &Claim,
-    receipt_dir: Option<&Path>,
-    elapsed: Duration,
-    additions: impl Serialize,
-) -> Result<Exit, CliError> {
+/// The result of `notarize`, `untrust` or `unsupport`, for people.
+pub(super) fn describe(recorded: &Recorded, elapsed: Duration) -> String {
     let Recorded { artifacts, status, .. } = recorded;
-    let (kind, done) = match status {
-        Status::Trusted => ("notarization", "notarized"),
-        Status::Untrusted | Status::Unsupported => ("retraction", status.word()),
-    };
-    let entry = |artifact: &quorate_notary::Artifact| {
-        let position = recorded.position(artifact);
-        Artifact {
-            name: artifact.name.clone(),
-            artifact: artifact.kind.word(),
-            sha256: artifact.key(),
-            status: status.word(),
-            claimed_signer: Some(claim.signer.clone()).filter(|signer| !signer.is_empty()),
-            index: position.map(|(index, _)| index.to_string()),
-            revision: position.map(|(_, revision)| revision.to_string()),
-            receipt: receipt_dir.map(|dir| receipt_file(dir, &artifact.key()).display().to_string()),
-        }
-    };
-    let checkpoint = recorded.checkpoint.as_deref();
-    let document = Document {
-        ledger: session.ledger_name.clone(),
-        status: status.word(),
-        artifacts: artifacts.all().iter().map(entry).collect(),
-        distinct: artifacts.distinct().len().to_string(),
-        transactions: recorded.transactions.to_string(),
-        size: recorded.size.to_string(),
-        seconds: time::seconds_exact(elapsed),
-        checkpoint: checkpoint.map(Checkpoint::of),
-        warnings: warnings(artifacts),
-        additions,
-    };
-    session.output.result(kind, &document, |document| {
-        let all = text::count(artifacts.all().len(), "artifact");
-        let same = match artifacts.all().len() - artifacts.distinct().len() {
-            0 => String::new(),
-            same => format!(" ({} with the same bytes)", text::thousands(same)),
-        };
-        let transactions = text::count(recorded.transactions, "transaction");
-        let proof = checkpoint.map_or_else(|| "nothing was written".to_owned(), text::certified_by);
-        format!(
-            "{}{done} {all}{same} in {}, {transactions}; {proof}\n",
-            table(document),
-            time::seconds(elapsed)
-        )
-    })
-}
-
-fn table<T>(document: &Document<T>) -> String {
-    if document.artifacts.len() > LISTED {
-        return String::new();
-    }
     let mut table = Table::new(["SHA-256", "NAME", "INDEX", "REVISION"]);
-    for artifact in &document.artifacts {
-        let (index, revision) = (artifact.index.as_deref(), artifact.revision.as_deref());
-        table.row([
-            &artifact.sha256,
-            &artifact.name,
-            index.unwrap_or_default(),
-            revision.unwrap_or_default(),
-        ]);
+    for artifact in artifacts.all().iter().filter(|_| artifacts.all().len() <= LISTED) {
+        let position =
+            recorded.position(artifact).map(|(index, revision)| (index.to_string(), revision.to_string()));
+        let (index, revision) = position.unwrap_or_default();
+        table.row([&artifact.key(), &artifact.name, &index, &revision]);
     }
-    table.to_string()
+    let done = if *status == Status::Trusted { "notarized" } else { status.word() };
+    let all = text::count(artifacts.all().len(), "artifact");
+    let same = match artifacts.all().len() - artifacts.distinct().len() {
+        0 => String::new(),
+        same => format!(" ({} with the same bytes)", text::thousands(same)),
+    };
+    let transactions = text::count(recorded.transactions, "transaction");
+    let proof =
+        recorded.checkpoint.as_deref().map_or_else(|| "nothing was written".to_owned(), text::certified_by);
+    format!("{table}{done} {all}{same} in {}, {transactions}; {proof}\n", time::seconds(elapsed))
 }
 
 #[cfg(test)]
@@ -184,20 +118,21 @@ mod tests {
 
     #[test]
     fn the_document_keeps_its_form() {
-        let document = Document {
+        let report = Notarization {
             ledger: "default".into(),
             status: "trusted",
             artifacts: vec![artifact()],
-            distinct: "1".into(),
-            transactions: "1".into(),
-            size: "26".into(),
-            seconds: "0.213".into(),
+            ranges: Vec::new(),
+            distinct: 1,
+            transactions: 1,
+            size: quorate_client::TreeSize::new(26),
+            replayed: false,
             checkpoint: Some(checkpoint()),
             warnings: Vec::new(),
-            additions: (),
         };
+        let document = Timed { report, seconds: "0.213".into() };
         let expected = format!(
-            r#"{{"schema": 1,"kind": "notarization","ledger": "default","status": "trusted","artifacts": [{ARTIFACT}],"distinct": "1","transactions": "1","size": "26","seconds": "0.213","checkpoint": {{{CHECKPOINT}}}}}"#
+            r#"{{"schema": 1,"kind": "notarization","ledger": "default","status": "trusted","artifacts": [{ARTIFACT}],"ranges": [],"distinct": "1","transactions": "1","size": "26","replayed": false,"checkpoint": {{{CHECKPOINT}}},"warnings": [],"seconds": "0.213"}}"#
         );
         assert_eq!(compact("notarization", &document), expected);
     }

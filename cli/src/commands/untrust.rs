@@ -1,16 +1,17 @@
 //! `quorate untrust` and `quorate unsupport`: record another status for artifacts, and show what that stops.
 
 use quorate_base::time::clock::Stopwatch;
-use quorate_notary::rule::AdvisoryRange;
-use quorate_notary::{Artifacts, Claim, Record, Status};
+use quorate_notary::report::{Notarization, WrittenRange};
+use quorate_notary::{Record, Status};
 use serde::Serialize;
 
-use super::notarize::{LISTED, report};
+use super::notarize::{LISTED, describe};
 use crate::args::{ArtifactArgs, Global, RecordArgs};
 use crate::copy::LocalCopy;
 use crate::error::{CliError, Exit};
 use crate::output::impact::{Document, component, short_digest};
-use crate::output::{Table, text};
+use crate::output::notary::Timed;
+use crate::output::{Table, text, time};
 use crate::session::{Session, online};
 
 mod effect;
@@ -74,20 +75,13 @@ pub(crate) struct Args {
     copy: LocalCopy,
 }
 
-/// What the document `retraction` has besides the fields of a `notarization`.
+/// The document `retraction`.
 #[derive(Debug, Serialize)]
-struct Additions {
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    ranges: Vec<Range>,
+struct Retraction<'a> {
+    #[serde(flatten)]
+    recorded: Timed<Notarization>,
     /// `None` if it is not known.
-    impact: Option<Document>,
-}
-
-#[derive(Debug, Serialize)]
-struct Range {
-    advisory: String,
-    range: String,
-    lift: String,
+    impact: Option<&'a Document>,
 }
 
 pub(crate) fn untrust(global: &Global, args: &Args) -> Result<Exit, CliError> {
@@ -121,38 +115,29 @@ async fn run(global: &Global, session: &Session, args: &Args, status: Status) ->
     if args.dry_run {
         return dry_run(session, args, request).await.and_then(|_| choice.conclude());
     }
-    let recorded = record(session, &artifacts, status, &claim).await?;
+    let notary = session.notary();
+    let recorded = match status {
+        Status::Untrusted => notary.untrust(&artifacts, &claim).await?,
+        _ => notary.unsupport(&artifacts, &claim).await?,
+    };
     let elapsed = watch.elapsed();
-    let ranges = recorded.ranges.iter().map(|range| Range::of(range, session)).collect();
-    let mut additions = Additions { ranges, impact: None };
+    let report = Notarization::new(&session.ledger_name, &recorded, &claim, None);
     // People see at once that the write has succeeded, whereas a document has to wait for all of its fields.
     if !session.output.is_document() {
-        report(session, &recorded, &claim, None, elapsed, ())?;
-        session.output.text(&advisories(&additions.ranges))?;
+        session.output.text(&(describe(&recorded, elapsed) + &advisories(&report.ranges)))?;
     }
-    additions.impact = request.after_write(session, &args.copy).await;
+    let impact = request.after_write(session, &args.copy).await;
     if session.output.is_document() {
-        report(session, &recorded, &claim, None, elapsed, &additions)?;
-    } else if let Some(document) = &additions.impact {
+        let recorded = Timed { report, seconds: time::seconds_exact(elapsed) };
+        session
+            .output
+            .result("retraction", &Retraction { recorded, impact: impact.as_ref() }, |_| String::new())?;
+    } else if let Some(document) = &impact {
         // The write has succeeded, so a reader that has left since is no failure.
         session.output.text(&stops(document, "stops", LISTED)).ok();
     }
-    additions.impact.iter().for_each(|document| document.warn(session.output));
+    impact.iter().for_each(|document| document.warn(session.output));
     choice.conclude()
-}
-
-async fn record(
-    session: &Session,
-    artifacts: &Artifacts,
-    status: Status,
-    claim: &Claim,
-) -> Result<quorate_notary::Recorded, quorate_notary::Error> {
-    let notary = session.notary();
-    if status == Status::Untrusted {
-        notary.untrust(artifacts, claim).await
-    } else {
-        notary.unsupport(artifacts, claim).await
-    }
 }
 
 async fn dry_run(session: &Session, args: &Args, request: Request) -> Result<Exit, CliError> {
@@ -163,22 +148,10 @@ async fn dry_run(session: &Session, args: &Args, request: Request) -> Result<Exi
     Ok(Exit::Done)
 }
 
-impl Range {
-    fn of(AdvisoryRange { advisory, range, .. }: &AdvisoryRange, session: &Session) -> Self {
-        let option = if session.is_ledger_chosen {
-            format!(" --ledger {}", session.ledger_name)
-        } else {
-            String::new()
-        };
-        let lift = format!("quorate advisory withdraw {}{option}", text::shell_word(advisory));
-        Self { advisory: advisory.clone(), range: range.to_string(), lift }
-    }
-}
-
 /// One line for each advisory.
-fn advisories(ranges: &[Range]) -> String {
-    let line = |ranges: &[Range]| {
-        let Range { advisory, range, lift } = &ranges[0];
+fn advisories(ranges: &[WrittenRange]) -> String {
+    let line = |ranges: &[WrittenRange]| {
+        let WrittenRange { advisory, range, lift } = &ranges[0];
         let covered = if ranges.len() == 1 { text::line(range) } else { text::count(ranges.len(), "range") };
         format!("the advisory {advisory} covers {covered}; `{lift}` lifts it\n")
     };

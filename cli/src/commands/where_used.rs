@@ -2,13 +2,13 @@
 
 use quorate_mirror::{PackageQuery, Subject, Usage};
 use quorate_notary::Package;
+use quorate_notary::rule::Concern;
 use serde::Serialize;
 
 use crate::args::Global;
 use crate::copy::LocalCopy;
 use crate::error::{CliError, Exit};
 use crate::output::impact::AWAITS_ACCEPTANCE;
-use crate::output::profile::Concern;
 use crate::output::{Table, json, text};
 use crate::session::online;
 
@@ -68,7 +68,7 @@ impl Artifact {
             document,
             index: index.map(|index| index.to_string()),
             status_now: status,
-            concerns: concerns.iter().map(Concern::of).collect(),
+            concerns,
         }
     }
 }

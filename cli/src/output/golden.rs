@@ -87,8 +87,8 @@ pub(crate) fn artifact() -> Artifact {
         sha256: "00".into(),
         status: "trusted",
         claimed_signer: some("me"),
-        index: some("17"),
-        revision: some("1"),
+        index: Some(quorate_client::LogIndex::new(17)),
+        revision: Some(quorate_client::Revision::FIRST),
         receipt: None,
     }
 }

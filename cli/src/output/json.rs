@@ -14,6 +14,7 @@ use quorate_client::{Entry, HistoryEntry, KeyState, LogIndex, Micros, OperationR
 use quorate_core::answer::{Absent, Contents, IncludedOperation, Reading};
 use quorate_core::entry::{OpKind, Operation as CoreOperation};
 pub(crate) use quorate_core::report::Bytes;
+pub(crate) use quorate_notary::report::Artifact;
 use serde::Serialize;
 
 use super::{time, yaml};
@@ -260,22 +261,6 @@ impl Operation {
             value: operation.value.as_ref().map(|value| Bytes::of(&value.value)),
         }
     }
-}
-
-/// An artifact: in `notarization`, `authentication`, `retraction`, `receipt` and `inspection`.
-#[derive(Debug, Clone, Serialize)]
-pub(crate) struct Artifact {
-    pub(crate) name: String,
-    pub(crate) artifact: &'static str,
-    pub(crate) sha256: String,
-    /// `trusted`, `untrusted`, `unsupported`, `unknown` or `other_author`; `invalid` if the ledger holds something else under
-    /// the artifact's key.
-    pub(crate) status: &'static str,
-    /// Who recorded it, by their own claim.
-    pub(crate) claimed_signer: Option<String>,
-    pub(crate) index: Option<String>,
-    pub(crate) revision: Option<String>,
-    pub(crate) receipt: Option<String>,
 }
 
 #[cfg(test)]

@@ -11,7 +11,6 @@ pub(crate) mod json;
 pub(crate) mod listing;
 pub(crate) mod notary;
 mod printer;
-pub(crate) mod profile;
 pub(crate) mod range;
 pub(crate) mod sigstore;
 mod table;

@@ -5,15 +5,13 @@ use std::path::PathBuf;
 
 use pyo3::exceptions::{PyOSError, PyValueError};
 use pyo3::prelude::*;
-use quorate_gate::{ConfigError, Decision, Enforcement, Error, Gate};
+use quorate_gate::{ConfigError, Error, Gate};
+use serde_json::json;
 
 use crate::calls::Call;
 use crate::errors::gate_to_python;
 use crate::ledger::Ledger;
-use crate::verdicts::{RefusalRow, hash, refusal};
-
-/// The name, the digest, whether the artifact is allowed, and its refusals.
-type DecisionRow = (String, Option<String>, bool, Vec<RefusalRow>);
+use crate::verdicts::hash;
 
 /// A valid gate policy.
 #[pyclass(frozen, module = "quorate._native")]
@@ -38,7 +36,7 @@ impl GatePolicy {
     }
 }
 
-/// Evaluates a policy for artifacts that are named as on the command line. The result is the mode and the decisions.
+/// Evaluates a policy for artifacts that are named as on the command line. The result is the report, as JSON.
 #[pyfunction]
 pub(crate) fn check_gate(
     py: Python<'_>,
@@ -51,22 +49,10 @@ pub(crate) fn check_gate(
         let message = format!("the gate policy names the ledger {named}, but this is {}", ledger.name());
         return Err(PyValueError::new_err(message));
     }
-    let enforcement = policy.enforcement(false);
     let gate = Gate::new(&ledger.client(py)?, policy.clone(), ledger.name(), None);
     let work = async move {
         let artifacts = hash(&names).await.map_err(Error::from)?;
-        let report = gate.check(&artifacts).await;
-        if let Some(error) = report.failure {
-            return Err(error);
-        }
-        let decisions: Vec<_> = report.decisions.into_iter().map(|it| decision(it, enforcement)).collect();
-        Ok((enforcement.word(), decisions))
+        gate.summarize(&artifacts).await.map(|summary| json!(summary).to_string())
     };
     Ok(Call::raising(work, gate_to_python))
-}
-
-fn decision(decision: Decision, enforcement: Enforcement) -> DecisionRow {
-    let is_allowed = decision.passes(enforcement);
-    let sha256 = decision.sha256.map(|digest| digest.to_string());
-    (decision.name, sha256, is_allowed, decision.refusals.into_iter().map(refusal).collect())
 }

@@ -5,22 +5,19 @@ use std::ffi::OsString;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use quorate_client::Hash;
-use quorate_notary::rule::Concern;
+use quorate_notary::report::Authentication;
 use quorate_notary::{
-    Artifact, Artifacts, Claim, Error, Finding, Notary, Notice, Record, Requirements, Source, Verdict,
-    awaits_acceptance,
+    Artifact, Artifacts, Claim, Error, Notary, Record, Requirements, Source, Verdict, awaits_acceptance,
 };
-use quorate_verdict::{GatePolicy, Outcome, Refusal, Support, evaluate};
+use quorate_verdict::{GatePolicy, Support, evaluate};
+use serde_json::json;
 
 use crate::calls::Call;
 use crate::errors::notary_to_python;
 use crate::ledger::Ledger;
 use crate::notary::Commit;
 
-/// The rule, the reason, what to do next, and the verdict.
-pub(crate) type RefusalRow = (&'static str, String, String, &'static str);
-
-/// Authenticates artifacts that are named as on the command line. The result is whether all passed, and the findings.
+/// Authenticates artifacts that are named as on the command line. The result is the report, as JSON.
 #[pyfunction]
 pub(crate) fn authenticate(
     py: Python<'_>,
@@ -30,7 +27,7 @@ pub(crate) fn authenticate(
     components: bool,
     allow: (bool, bool),
 ) -> PyResult<Call> {
-    let notary = Notary::new(ledger.open(py)?);
+    let ledger = ledger.open(py)?;
     let (allow_unknown_components, allow_unsupported_components) = allow;
     let requirements = Requirements {
         author,
@@ -40,27 +37,9 @@ pub(crate) fn authenticate(
         ..Requirements::default()
     };
     let work = async move {
-        let result = notary.authenticate(&hash(&names).await?, &requirements).await?;
-        let passed = result.passed();
-        let checked = result.findings.into_iter().map(
-            |Finding { artifact, assessment, concerns, refusals, .. }| {
-                let concerns: Vec<_> = concerns.into_iter().map(concern).collect();
-                let sha256 = Some(artifact.key());
-                (
-                    artifact.name,
-                    sha256,
-                    assessment.verdict.word(),
-                    assessment.reason,
-                    concerns,
-                    assessment.advisory,
-                    refusals.into_iter().map(refusal).collect::<Vec<_>>(),
-                )
-            },
-        );
-        let unchecked = result.unchecked.into_iter().map(|it| {
-            (it.path.display().to_string(), None, "unchecked", it.reason, Vec::new(), None, Vec::new())
-        });
-        Ok((passed, checked.chain(unchecked).collect::<Vec<_>>()))
+        let artifacts = hash(&names).await?;
+        let result = Notary::new(ledger.clone()).authenticate(&artifacts, &requirements).await?;
+        Ok(json!(Authentication::new(ledger.name(), &result, &artifacts, &requirements, None)).to_string())
     };
     Ok(Call::raising(work, notary_to_python))
 }
@@ -69,20 +48,6 @@ pub(crate) fn authenticate(
 pub(crate) async fn hash(names: &[OsString]) -> Result<Artifacts, Error> {
     let sources = names.iter().map(Source::parse).collect::<Result<Vec<_>, _>>()?;
     Artifacts::hash(sources).await
-}
-
-pub(crate) fn refusal(Refusal { rule, reason, next, outcome, .. }: Refusal) -> RefusalRow {
-    let verdict = match outcome {
-        Outcome::Untrusted => "untrusted",
-        Outcome::Unsupported => "unsupported",
-        Outcome::Unknown | Outcome::Passed => "unknown",
-    };
-    (rule.word(), reason, next, verdict)
-}
-
-fn concern(concern: Concern) -> (Option<String>, Option<String>, &'static str, String, Option<String>) {
-    let Concern { component, key, verdict, description, advisory, .. } = concern;
-    (component, key.map(|key| key.to_string()), verdict.word(), description, advisory)
 }
 
 /// Records artifacts as untrusted or as unsupported. The result is their names, the ids of the advisories that state their version
@@ -109,8 +74,7 @@ pub(crate) fn withdraw(
         };
         let names: Vec<_> = recorded.artifacts.distinct().iter().map(|it| it.name.clone()).collect();
         let advisories: Vec<_> = recorded.ranges.into_iter().map(|it| it.advisory).collect();
-        let warnings: Vec<_> = recorded.artifacts.notices().iter().filter_map(warning).collect();
-        Ok((names, advisories, warnings))
+        Ok((names, advisories, recorded.artifacts.warnings()))
     };
     Ok(Call::raising(work, notary_to_python))
 }
@@ -163,8 +127,7 @@ pub(crate) fn notarize(
         let position = recorded.artifacts.all().last().and_then(|last| recorded.position(last));
         let ((index, revision), time) =
             position.zip(recorded.time).ok_or_else(|| Error::Internal("no record was written".to_owned()))?;
-        let warnings: Vec<_> = recorded.artifacts.notices().iter().filter_map(warning).collect();
-        Ok((index.get(), revision.get(), time.get(), warnings))
+        Ok((index.get(), revision.get(), time.get(), recorded.artifacts.warnings()))
     };
     Ok(Call::raising(work, notary_to_python))
 }
@@ -173,29 +136,4 @@ pub(crate) fn notarize(
 fn artifact(key: &str, commit: Option<&Commit>) -> PyResult<Artifact> {
     let sha256 = Hash::from_hex(key).map_err(|error| PyValueError::new_err(error.to_string()))?;
     Ok(commit.map_or_else(|| Artifact::from_hash(sha256), |it| Artifact { sha256, ..it.artifact.clone() }))
-}
-
-fn warning(notice: &Notice) -> Option<String> {
-    match notice {
-        Notice::StillWithdrawn { name, withdrawal } => {
-            Some(format!("{name} stays {} as {}", withdrawal.verdict.word(), withdrawal.identity))
-        }
-        Notice::AliasDropped { name, withdrawal } => Some(format!(
-            "{name} is no longer linked to {}, which stays {}",
-            withdrawal.identity,
-            withdrawal.verdict.word()
-        )),
-        Notice::UnversionedPackage(name) => {
-            Some(format!("{name} has no version, so it covers no numbered version; write {name}@* for all of them"))
-        }
-        Notice::AliasesUnread(name) => Some(format!(
-            "the history of {name} is too large to be read, so a check under another of its names may miss the untrust"
-        )),
-        Notice::FirstRange => Some(
-            "this is the ledger's first version range, and clients of earlier releases do not see ranges: add \
-             requires = [\"ranges\"] to each gate policy, which makes their gates refuse everything"
-                .to_owned(),
-        ),
-        _ => None,
-    }
 }

@@ -3,19 +3,18 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use quorate_client::{Hash, LogIndex};
-use quorate_notary::rule::Concern;
+use quorate_client::Hash;
+use quorate_notary::report::{Authentication, Notarization};
 use quorate_notary::{
-    AdvisoryError, Artifact, Artifacts, Assessment, Claim, Error as NotaryError, Finding, Kind,
-    NotarizeOptions, Notary, Notice, Package, Record, Recorded, Requirements, Status,
+    AdvisoryError, Artifact, Artifacts, Claim, Error as NotaryError, Kind, NotarizeOptions, Notary, Package,
+    Record, Recorded, Requirements, Status,
 };
 use quorate_sigstore::{Log, Search, SignerId};
 use serde::Deserialize;
-use serde_json::{Value as Json, json};
+use serde_json::json;
 
 use super::body::{Object, nonzero};
 use super::input::Call;
-use super::output::checkpoint;
 use crate::problem::Problem;
 use crate::web::Document;
 
@@ -135,7 +134,7 @@ pub(super) async fn notarize(call: Call) -> Result<Document, Problem> {
         ..NotarizeOptions::default()
     };
     let result = Notary::new(call.ledger.clone()).notarize(&artifacts.into(), &options).await;
-    Ok(recorded(&result.map_err(|error| locate(&error, &names))?))
+    Ok(recorded(&call, &result.map_err(|error| locate(&error, &names))?, &options.claim))
 }
 
 pub(super) async fn untrust(call: Call) -> Result<Document, Problem> {
@@ -150,7 +149,7 @@ pub(super) async fn untrust(call: Call) -> Result<Document, Problem> {
         Some(key) => notary.untrust_once(&artifacts, &claim, key).await,
         None => notary.untrust(&artifacts, &claim).await,
     };
-    Ok(recorded(&result.map_err(|error| locate(&error, &[]))?))
+    Ok(recorded(&call, &result.map_err(|error| locate(&error, &[]))?, &claim))
 }
 
 /// Names the field that an error of the notary is about. `names` are those of the request's artifacts.
@@ -165,38 +164,8 @@ fn locate(error: &NotaryError, names: &[String]) -> Problem {
     }
 }
 
-fn recorded(recorded: &Recorded) -> Document {
-    let artifacts = recorded.artifacts.all().iter().map(|artifact| {
-        let index = recorded.position(artifact).map(|(index, _)| index.to_string());
-        json!({"name": artifact.name, "sha256": artifact.key(), "status": recorded.status.word(), "index": index})
-    });
-    let warnings = recorded.artifacts.notices().iter().filter_map(|notice| match notice {
-        Notice::StillWithdrawn { name, withdrawal } => {
-            Some(format!("{name} is still {} as {}", withdrawal.verdict.word(), withdrawal.identity))
-        }
-        Notice::AliasDropped { name, withdrawal } => {
-            Some(format!("{name} is no longer linked to {}", withdrawal.identity))
-        }
-        Notice::AliasesUnread(name) => Some(format!(
-            "the history of {name} is too large to be read, so a check under another of its names may miss the untrust"
-        )),
-        Notice::FirstRange => Some(
-            "this is the first version range in the ledger, and gates of earlier releases do not see ranges: add \
-             requires = [\"ranges\"] to their policies, so that they fail closed"
-                .to_owned(),
-        ),
-        // The others are about files, SBOMs and repositories.
-        _ => None,
-    });
-    let ranges =
-        recorded.ranges.iter().map(|it| json!({"advisory": it.advisory, "range": it.range.to_string()}));
-    Document(json!({
-        "artifacts": artifacts.collect::<Json>(),
-        "ranges": ranges.collect::<Json>(),
-        "warnings": warnings.collect::<Json>(),
-        "replayed": recorded.is_replay(),
-        "checkpoint": checkpoint(recorded.checkpoint.as_deref()),
-    }))
+fn recorded(call: &Call, recorded: &Recorded, claim: &Claim) -> Document {
+    Document(json!(Notarization::new(call.ledger.name(), recorded, claim, None)))
 }
 
 pub(super) async fn authenticate(call: Call) -> Result<Document, Problem> {
@@ -216,41 +185,7 @@ pub(super) async fn authenticate(call: Call) -> Result<Document, Problem> {
     };
     let artifacts = Artifacts::from(identify(body.artifacts, MAX_AUTHENTICATED)?);
     let result = Notary::new(call.ledger.clone()).authenticate(&artifacts, &requirements).await?;
-    Ok(Document(json!({
-        "passed": result.passed(),
-        "verdict": result.outcome(),
-        "artifacts": result.findings.iter().map(finding).collect::<Json>(),
-        "checkpoint": checkpoint(result.checkpoint.as_deref()),
-    })))
-}
-
-fn finding(Finding { artifact, assessment, component_of, concerns, refusals, .. }: &Finding) -> Json {
-    json!({
-        "name": artifact.name,
-        "sha256": artifact.key(),
-        "status": assessment.verdict.word(),
-        "index": deciding_index(assessment).map(|index| index.to_string()),
-        "advisory": assessment.advisory,
-        "reason": assessment.reason,
-        "component_of": component_of,
-        "refusals": refusals,
-        "concerns": concerns.iter().map(concern).collect::<Json>(),
-    })
-}
-
-/// A version range has no record of the artifact, so the transaction is the one that stated the range.
-fn deciding_index(assessment: &Assessment) -> Option<LogIndex> {
-    assessment.written.map(|(index, _)| index).or(assessment.decided_at)
-}
-
-fn concern(Concern { component, key, advisory, verdict, description, .. }: &Concern) -> Json {
-    json!({
-        "component": component,
-        "sha256": key.map(|key| key.to_string()),
-        "advisory": advisory,
-        "status": verdict.word(),
-        "description": description,
-    })
+    Ok(Document(json!(Authentication::new(call.ledger.name(), &result, &artifacts, &requirements, None))))
 }
 
 pub(super) async fn signatures(call: Call) -> Result<Document, Problem> {

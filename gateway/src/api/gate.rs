@@ -1,14 +1,13 @@
 //! Evaluates a caller's gate policy. No result is kept for an outage, and a failure to evaluate is an error in every mode.
 
-use quorate_gate::{Decision, Gate, GatePolicy};
+use quorate_gate::{Gate, GatePolicy};
 use quorate_notary::{Artifact, Artifacts};
 use serde::Deserialize;
-use serde_json::{Value as Json, json};
+use serde_json::json;
 
 use super::artifacts::{MAX_AUTHENTICATE_BYTES, MAX_AUTHENTICATED, Named, identify};
 use super::body::Object;
 use super::input::Call;
-use super::output::checkpoint;
 use crate::problem::Problem;
 use crate::web::Document;
 
@@ -31,27 +30,9 @@ pub(super) async fn check(call: Call) -> Result<Document, Problem> {
     check_size(&body.policy, &artifacts)?;
     let ledger = call.ledger.name();
     let policy = parse_policy(&body.policy, ledger)?;
-    let enforcement = policy.enforcement(false);
-    let report = Gate::new(&call.client, policy, ledger, None).check(&Artifacts::from(artifacts)).await;
-    if let Some(error) = report.failure {
-        return Err(error.into());
-    }
-    let row = |decision: &Decision| {
-        json!({
-            "name": decision.name,
-            "sha256": decision.sha256.map(|digest| digest.to_string()),
-            "ledger": ledger,
-            "status": decision.verdict().word(),
-            "allowed": decision.passes(enforcement),
-            "mode": enforcement.word(),
-            "refusals": decision.refusals,
-        })
-    };
-    Ok(Document(json!({
-        "allowed": report.decisions.iter().all(|decision| decision.passes(enforcement)),
-        "artifacts": report.decisions.iter().map(row).collect::<Json>(),
-        "checkpoints": [checkpoint(report.checkpoint.as_deref())],
-    })))
+    let gate = Gate::new(&call.client, policy, ledger, None);
+    let summary = gate.summarize(&Artifacts::from(artifacts)).await?;
+    Ok(Document(json!(summary)))
 }
 
 fn check_size(policy: &str, artifacts: &[Artifact]) -> Result<(), Problem> {

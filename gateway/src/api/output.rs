@@ -3,6 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_base::time::rfc3339;
+use quorate_client::report::Checkpoint;
 use quorate_client::{CertifiedCheckpoint, LogIndex, OpKind, Revision, Value};
 use serde_json::{Value as Json, json};
 
@@ -39,8 +40,5 @@ pub(super) fn item(
 }
 
 pub(super) fn checkpoint(certified: Option<&CertifiedCheckpoint>) -> Json {
-    let checkpoint = certified.map(CertifiedCheckpoint::checkpoint);
-    checkpoint
-        .map(|it| json!({"origin": it.origin, "size": it.size.to_string(), "log_root": it.root.to_string()}))
-        .into()
+    json!(certified.map(Checkpoint::of))
 }

@@ -28,7 +28,7 @@ const RECHECK_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug)]
 pub struct Gate {
     policy: GatePolicy,
-    client: Client,
+    pub(crate) client: Client,
     ledger: Ledger,
     log: Option<Ledger>,
     results: Option<Results>,

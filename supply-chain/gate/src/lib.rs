@@ -13,6 +13,7 @@ mod cache;
 mod deadline;
 mod error;
 mod exempt_images;
+pub mod explanation;
 mod failover;
 mod gate;
 mod gathering;
@@ -22,8 +23,10 @@ mod policy_file;
 mod recent_writes;
 mod results;
 mod signed;
+mod summary;
 
 pub use error::{ConfigError, Error};
 pub use gate::{Gate, Report};
 pub use policy_file::{parse_policy, read_policy};
 pub use quorate_verdict::{Decision, Enforcement, GatePolicy, Refusal, Rule};
+pub use summary::{Decided, Summary};

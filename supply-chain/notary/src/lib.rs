@@ -22,6 +22,7 @@
 mod error;
 mod notary;
 mod observer;
+pub mod report;
 mod source;
 
 pub use error::{AdvisoryError, Error, GitError, ImageError, SourceError};

@@ -3,7 +3,8 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use quorate_verdict::rule::Withdrawal;
+use quorate_core::display::{count, line};
+use quorate_verdict::rule::{Slot, Withdrawal};
 use quorate_verdict::{Artifact, Status, Verdict};
 
 /// Receives reports while an operation runs. The stages of one operation do not overlap. `()` ignores all reports.
@@ -92,6 +93,96 @@ pub enum Notice {
         /// The other vulnerability.
         selected: String,
     },
+}
+
+impl Notice {
+    /// Whether it belongs in the `warnings` of a report. The others only inform.
+    pub const fn is_warning(&self) -> bool {
+        !matches!(self, Self::Skipped(_) | Self::ComponentsKept(_))
+    }
+}
+
+impl fmt::Display for Notice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = match self {
+        Self::UnversionedPackage(url) => format!("{url} has no version, and does not stand for all versions"),
+        Self::UnusedExclude(pattern) => {
+            format!("--exclude '{pattern}' left nothing out: no file or directory has this name or path")
+        }
+        Self::NotExcluded(path) => format!(
+            "{} is not left out: it was given as an argument, perhaps by shell expansion of a *; --exclude applies only \
+             inside directories",
+            path.display()
+        ),
+        Self::Skipped(skipped) => skipped.to_string(),
+        Self::EmptySbom(path) => format!("the SBOM {} lists no component", path.display()),
+        Self::MissingIndex(directory) => {
+            format!("the repository has no index in {}, so its packages are left out", line(directory))
+        }
+        Self::ComponentsKept(kept) => {
+            format!("already recorded, and left unchanged: {}", count(*kept, "component"))
+        }
+        Self::ComponentNotTrusted { component, verdict } => format!(
+            "{} stays {}; `quorate notarize hash:{} --retrust` trusts it again",
+            line(&component.name),
+            if matches!(verdict, Verdict::Unknown | Verdict::Invalid) {
+                "without a valid record"
+            } else {
+                verdict.word()
+            },
+            component.key()
+        ),
+        Self::UnnamedComponent { sbom, component } => format!(
+            "{}: a component has no name, package URL or SHA-256, so no untrust can match it: {}",
+            line(sbom),
+            line(component)
+        ),
+        Self::StillWithdrawn { name, withdrawal } => still_withdrawn(&line(name), withdrawal),
+        Self::AliasDropped { name, withdrawal } => format!(
+            "{} is no longer linked to {}, which stays {}",
+            line(name),
+            line(&withdrawal.identity.to_string()),
+            withdrawal.verdict.word()
+        ),
+        Self::AdvisoryKept { id, selected } => format!(
+            "{} stays in force, because it is also an advisory of {}; withdraw that too, or the advisory by its own ID",
+            line(id),
+            line(selected)
+        ),
+        Self::AliasesUnread(name) => format!(
+            "{} is untrusted, but its history is too large to be read, so a check under another of its names may miss that; \
+             remove the excess with `quorate retract`, and repeat this command",
+            line(name)
+        ),
+        Self::NotRepaired(key) => {
+            format!("the history of {} is too large to be read, so its earlier value was not restored", line(key))
+        }
+        Self::FirstRange => "this is the ledger's first version range, and clients of earlier releases do not see ranges: add \
+             requires = [\"ranges\"] to each gate policy, which makes their gates refuse everything until they are upgraded"
+            .to_owned(),
+    };
+        f.write_str(&text)
+    }
+}
+
+fn still_withdrawn(name: &str, withdrawal: &Withdrawal) -> String {
+    let Withdrawal { identity, slot, verdict } = withdrawal;
+    let (verdict, identity) = (verdict.word(), line(&identity.to_string()));
+    match slot {
+        Slot::Record(key) => {
+            format!(
+                "{name} stays {verdict} as {identity}; `quorate notarize hash:{key} --retrust` lifts that"
+            )
+        }
+        _ if withdrawal.is_by_range() => {
+            format!(
+                "{name} stays {verdict}: a version range covers {identity}; `quorate explain ARTIFACT` names its advisory"
+            )
+        }
+        Slot::Digest(_) | Slot::Name(_) => format!(
+            "{name} stays {verdict}: the alias entry {slot} was erased or overwritten; notarizing it with --retrust resets the entry"
+        ),
+    }
 }
 
 /// Counts the directory entries that were not hashed.

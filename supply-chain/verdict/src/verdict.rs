@@ -1,6 +1,6 @@
 //! Verdicts, and the verdict for a single record. [`crate::rule`] combines the records of all identities of an artifact.
 
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 use crate::record::{Record, Status};
 
@@ -80,6 +80,12 @@ impl Verdict {
             Self::OtherAuthor => "other_author",
             Self::NoSbom => "no_sbom",
         }
+    }
+}
+
+impl Serialize for Verdict {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.word())
     }
 }
 

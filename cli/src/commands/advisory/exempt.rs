@@ -7,12 +7,13 @@ use clap::ArgGroup;
 use clap::builder::NonEmptyStringValueParser;
 use quorate_base::time::clock;
 use quorate_client::Micros;
-use quorate_notary::{AdvisoryError, Artifact, Error, Kind, rule};
+use quorate_notary::report::Exception;
+use quorate_notary::{AdvisoryError, Artifact, Error, Kind};
 use serde::Serialize;
 
 use crate::args::{hash_named, parse_duration, parse_nonzero_duration, parse_until};
 use crate::error::{CliError, Exit};
-use crate::output::{text, time};
+use crate::output::text;
 use crate::session::Session;
 
 /// Exempt one artifact from one advisory for a limited time, or end such an exception
@@ -57,27 +58,6 @@ pub(crate) struct Args {
     /// Exclude files and subdirectories, as when the directory was notarized; may be repeated
     #[arg(long, value_name = "NAME")]
     exclude: Vec<String>,
-}
-
-#[derive(Debug, Serialize)]
-pub(super) struct Exception {
-    pub(super) advisory: String,
-    pub(super) sha256: String,
-    pub(super) expires_at: String,
-    pub(super) reason: String,
-    index: String,
-}
-
-impl From<&rule::Exception> for Exception {
-    fn from(exception: &rule::Exception) -> Self {
-        Self {
-            advisory: exception.advisory.clone(),
-            sha256: exception.artifact.to_string(),
-            expires_at: time::rfc3339(exception.expires),
-            reason: exception.reason.clone(),
-            index: exception.index.to_string(),
-        }
-    }
 }
 
 /// The document `exemption`.
@@ -142,20 +122,12 @@ async fn grant(
     let expires = expires.ok_or_else(|| {
         CliError::usage("--expires-in is too long for any clock", "give a duration such as 14d")
     })?;
-    let (mut exceptions, mut not_covered) = (Vec::new(), None);
-    for artifact in artifacts {
-        match session.notary().exempt(artifact, &args.id, expires, reason).await {
-            Ok(granted) => exceptions.extend(granted.iter().map(Exception::from)),
-            Err(error @ Error::Advisory(AdvisoryError::NotCovered { .. })) => not_covered = Some(error),
-            Err(error) => return Err(error.into()),
-        }
-    }
-    match not_covered.filter(|_| exceptions.is_empty()) {
-        Some(error) => Err(CliError::not_found(
+    match session.notary().exempt_all(artifacts, &args.id, expires, reason).await {
+        Err(error @ Error::Advisory(AdvisoryError::NotCovered { .. })) => Err(CliError::not_found(
             error,
             format!("nothing was changed; check that {} is the right ledger", session.ledger_name),
         )),
-        None => Ok(exceptions),
+        granted => Ok(granted?.iter().map(Exception::from).collect()),
     }
 }
 

@@ -1,29 +1,14 @@
 //! `quorate advisory list`, `show` and `withdraw`.
 
 use quorate_notary::Package;
+use quorate_notary::report::{Exception, Range};
 use quorate_notary::rule::StatedRange;
 use serde::Serialize;
 
-use super::exempt::Exception;
 use crate::error::{CliError, Exit};
 use crate::output::listing::Listing;
-use crate::output::{Table, text, time};
+use crate::output::{Table, text};
 use crate::session::Session;
-
-#[derive(Debug, Serialize)]
-struct Range {
-    advisory: String,
-    package: String,
-    versions: String,
-    status: &'static str,
-    modified: Option<String>,
-    reason: String,
-    index: String,
-    lifted_at: Option<String>,
-    /// The package and the versions, as `quorate untrust` accepts them.
-    #[serde(skip)]
-    url: String,
-}
 
 /// The start of the document `advisories`.
 #[derive(Debug, Serialize)]
@@ -56,7 +41,7 @@ pub(super) async fn list(session: &Session, url: Option<&str>) -> Result<Exit, C
     let (mut count, mut printed) = (0, Ok(()));
     let mut print = |mut page: Vec<StatedRange>| {
         page.retain(|it| it.lifted_at.is_none());
-        let ranges = distinct(page);
+        let ranges = Range::distinct(page);
         count += ranges.len();
         if printed.is_ok() && output.is_document() {
             printed = listing.items(&ranges);
@@ -87,7 +72,7 @@ pub(super) async fn list(session: &Session, url: Option<&str>) -> Result<Exit, C
 }
 
 pub(super) async fn show(session: &Session, id: &str) -> Result<Exit, CliError> {
-    let ranges = distinct(known_ranges(session, id).await?);
+    let ranges = Range::distinct(known_ranges(session, id).await?);
     let exceptions = session.notary().exceptions().await?;
     let exceptions = exceptions
         .iter()
@@ -109,7 +94,7 @@ pub(super) async fn show(session: &Session, id: &str) -> Result<Exit, CliError> 
 
 pub(super) async fn withdraw(session: &Session, id: &str, reason: &str) -> Result<Exit, CliError> {
     let lifted = session.notary().withdraw_advisory(id, reason).await?;
-    let ranges = distinct(lifted.ok_or_else(|| unknown_advisory(session, id))?);
+    let ranges = Range::distinct(lifted.ok_or_else(|| unknown_advisory(session, id))?);
     let document = Document { ledger: &session.ledger_name, advisory: id, ranges, tail: None };
     session.output.result("advisory_withdrawal", &document, |Document { ledger, ranges, .. }| {
         let id = text::line(id);
@@ -147,26 +132,6 @@ fn parse_package(url: &str) -> Result<Package, CliError> {
     let package = package.ok_or_else(|| CliError::usage(format!("{url} is not a package URL"), next))?;
     let range = package.range().ok().flatten();
     Ok(range.map_or(package, |range| range.package().clone()))
-}
-
-/// Every modification of an advisory states its ranges again. This keeps the latest statement of each, preferring one in force.
-fn distinct(mut ranges: Vec<StatedRange>) -> Vec<Range> {
-    let key =
-        |it: &StatedRange| (it.stated.advisory.clone(), it.stated.range.clone(), it.stated.status.word());
-    ranges.sort_by_cached_key(|it| (key(it), it.lifted_at.is_some(), std::cmp::Reverse(it.index)));
-    ranges.dedup_by_key(|it| key(it));
-    let convert = |StatedRange { stated, index, lifted_at, .. }| Range {
-        package: stated.range.package().qualified_url(),
-        versions: stated.range.versions(),
-        url: stated.range.to_string(),
-        status: stated.status.word(),
-        modified: stated.modified.map(time::rfc3339),
-        advisory: stated.advisory,
-        reason: stated.reason,
-        index: index.to_string(),
-        lifted_at: lifted_at.map(|index| index.to_string()),
-    };
-    ranges.into_iter().map(convert).collect()
 }
 
 fn range_table(ranges: &[Range]) -> String {

@@ -4,12 +4,12 @@
 //! or a command.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 
-use quorate_gate::{Refusal, Rule};
+use quorate_gate::Refusal;
+use quorate_gate::explanation::{
+    Advisory, Authorship, Explained, Explanation, StoredDocument, Withdrawal, subject,
+};
 
-use super::authors::Authorship;
-use super::chain::{Advisory, Document, Explanation, StoredDocument, Withdrawal};
 use crate::output::{notary, text};
 
 const WIDTH: usize = 100;
@@ -24,13 +24,13 @@ const MAX_TEXT: usize = 1_000;
 #[derive(Default)]
 struct Page(String);
 
-pub(super) fn text(document: &Document) -> String {
+pub(super) fn text(document: &Explanation) -> String {
     let pages: Vec<_> = document.artifacts.iter().map(|it| Page::of(document, it).0).collect();
     pages.join(&format!("\n{}\n\n", "-".repeat(WIDTH)))
 }
 
 impl Page {
-    fn of(document: &Document, explanation: &Explanation) -> Self {
+    fn of(document: &Explanation, explanation: &Explained) -> Self {
         let mut page = Self::default();
         let decision = match (explanation.allowed, explanation.refusals.is_empty()) {
             (false, _) => "REFUSED by",
@@ -60,7 +60,7 @@ impl Page {
         page.first(withdrawals, "more withdrawn component", Self::withdrawal);
         page.first(explanation.advisories.iter(), "more advisory finding", Self::advisory);
         page.first(explanation.refusals.iter(), "more refusal", Self::refusal);
-        page.remedies(explanation);
+        page.remedies(explanation.remedies());
         page
     }
 
@@ -148,47 +148,7 @@ impl Page {
         }
     }
 
-    /// Lists only the commands that bear on a refusal. The policy may allow some of what the page shows.
-    fn remedies(&mut self, Explanation { documents, withdrawals, advisories, refusals, .. }: &Explanation) {
-        let checks_documents = refusals.iter().any(|it| it.rule == Rule::Components);
-        let checks_results = refusals.iter().any(|it| it.rule == Rule::Attestations);
-        let outcomes: BTreeSet<_> = refusals.iter().map(|it| it.outcome).collect();
-        let is_refused = |component: &Option<String>, outcome| {
-            (component.is_none() || checks_documents) && outcomes.contains(&outcome)
-        };
-        let refused: Vec<_> = withdrawals.iter().filter(|it| is_refused(&it.component, it.outcome)).collect();
-        let blamed: BTreeSet<_> = refused.iter().flat_map(|it| &it.listed_in).collect();
-        let mut remedies = Vec::new();
-        for withdrawal in refused.iter().filter(|it| it.advisory.is_none()) {
-            let condition =
-                format!("If {} is safe to use, lift its status:", subject(withdrawal.component.as_ref()));
-            remedies.extend(withdrawal.lift.as_ref().map(|command| (condition, command)));
-        }
-        for advisory in
-            advisories.iter().filter(|it| it.exception.is_none() && is_refused(&it.component, it.outcome))
-        {
-            let condition = "If the advisory does not apply to this artifact, see `quorate advisory exempt --help`. \
-                If it is wrong, lift it for all artifacts:";
-            remedies.push((condition.to_owned(), &advisory.lift));
-        }
-        for StoredDocument { document, retract, .. } in
-            documents.iter().filter(|_| checks_documents || checks_results)
-        {
-            let condition = match &document.sha256 {
-                None => "If the erased value named nothing that must still count, accept its loss:",
-                Some(_) if document.problem.is_some() => {
-                    "If this document cannot be stored again, retract it:"
-                }
-                Some(sha256) if blamed.contains(sha256) => "If this SBOM is wrong, retract it:",
-                Some(sha256) if refusals.iter().any(|it| it.reason.contains(sha256)) => {
-                    "If this report is wrong, retract it:"
-                }
-                Some(_) => continue,
-            };
-            remedies.push((condition.to_owned(), retract));
-        }
-        let mut seen = BTreeSet::new();
-        remedies.retain(|(_, command)| seen.insert(*command));
+    fn remedies(&mut self, remedies: Vec<(String, &String)>) {
         if !remedies.is_empty() {
             self.0.push_str("\nOnly a notary or an administrator can lift a refusal.\n");
         }
@@ -242,10 +202,6 @@ impl Page {
         self.0.push_str(line);
         self.0.push('\n');
     }
-}
-
-fn subject(component: Option<&String>) -> String {
-    component.map_or_else(|| "the artifact".to_owned(), |name| format!("the component {name}"))
 }
 
 fn describe(Authorship { index, time, author, signed_by }: &Authorship) -> String {

@@ -1,16 +1,14 @@
 """The check of ``quorate authenticate``. The crate ``quorate-verdict`` decides."""
 
+import json
 import os
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Literal
+from typing import Any, Literal
 
 from quorate import _native
 from quorate._client import Ledger
 from quorate._settings import PathLike
-
-if TYPE_CHECKING:
-    from quorate._shapes import AuthenticationAnswer
 
 
 @dataclass(frozen=True)
@@ -97,7 +95,7 @@ def authenticating(
     allow: Collection[str],
     *,
     components: bool,
-) -> _native.Call[AuthenticationAnswer]:
+) -> _native.Call[str]:
     """Prepare the call of `authenticate`."""
     if not set(allow) <= {"unknown", "unsupported"}:
         raise ValueError(f"allow must be a list of 'unknown' and 'unsupported', not {allow!r}")
@@ -105,22 +103,26 @@ def authenticating(
     return _native.authenticate(ledger, artifact_names(artifacts), author, components, allowed)
 
 
-def authentication(answer: AuthenticationAnswer) -> Authentication:
-    """Convert the result of that call."""
-    passed, rows = answer
-    findings = (
+def authentication(answer: str) -> Authentication:
+    """Convert the result of that call, which is the document ``authentication``."""
+    report = json.loads(answer)
+    checked = (
         Finding(
-            name,
-            sha256,
-            status,
-            reason,
-            tuple(Concern(*concern) for concern in concerns),
-            advisory,
-            tuple(Refusal(*refusal) for refusal in refusals),
+            it["name"], it["sha256"], it["status"], it["reason"], _concerns_of(it), it["advisory"], refusals_of(it)
         )
-        for name, sha256, status, reason, concerns, advisory, refusals in rows
+        for it in report["artifacts"]
     )
-    return Authentication(passed, tuple(findings))
+    unchecked = (Finding(it["name"], None, "unchecked", it["reason"]) for it in report.get("unchecked", ()))
+    return Authentication(report["passed"], (*checked, *unchecked))
+
+
+def _concerns_of(artifact: dict[str, Any]) -> tuple[Concern, ...]:
+    return tuple(Concern(**concern) for concern in artifact["concerns"])
+
+
+def refusals_of(artifact: dict[str, Any]) -> tuple[Refusal, ...]:
+    """Convert the refusals of an artifact in a report."""
+    return tuple(Refusal(it["rule"], it["reason"], it["next"], it["verdict"]) for it in artifact["refusals"])
 
 
 def artifact_names(artifacts: Iterable[PathLike]) -> list[str]:

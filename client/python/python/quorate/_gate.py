@@ -1,16 +1,14 @@
 """The check of ``quorate authenticate --gate``. The crate ``quorate-gate`` reads the policy and decides."""
 
+import json
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 from quorate import _native
-from quorate._authenticate import Refusal, artifact_names
+from quorate._authenticate import Refusal, artifact_names, refusals_of
 from quorate._client import Ledger
 from quorate._settings import PathLike
-
-if TYPE_CHECKING:
-    from quorate._shapes import GateAnswer
 
 
 class GatePolicy:
@@ -62,17 +60,15 @@ def check_gate(ledger: Ledger, *artifacts: PathLike, policy: GatePolicy | PathLi
 
 def checking_gate(
     ledger: _native.Ledger, artifacts: Iterable[PathLike], policy: GatePolicy | PathLike
-) -> _native.Call[GateAnswer]:
+) -> _native.Call[str]:
     """Prepare the call of `check_gate`."""
     parsed = policy._native if isinstance(policy, GatePolicy) else _native.GatePolicy.read(policy)  # noqa: SLF001
     return _native.check_gate(ledger, parsed, artifact_names(artifacts))
 
 
-def gate_result(answer: GateAnswer) -> GateResult:
-    """Convert the result of that call."""
-    mode, rows = answer
-    decisions = tuple(
-        Decision(name, sha256, allowed, tuple(Refusal(*refusal) for refusal in refusals))
-        for name, sha256, allowed, refusals in rows
-    )
-    return GateResult(bool(decisions) and all(decisions), mode, decisions)
+def gate_result(answer: str) -> GateResult:
+    """Convert the result of that call, which is the document ``gate``. It has at least one artifact."""
+    report = json.loads(answer)
+    artifacts = report["artifacts"]
+    decisions = tuple(Decision(it["name"], it["sha256"], it["allowed"], refusals_of(it)) for it in artifacts)
+    return GateResult(report["allowed"], artifacts[0]["mode"], decisions)

@@ -4,10 +4,8 @@ from pathlib import Path
 from typing import final
 
 from quorate._shapes import (
-    AuthenticationAnswer,
     CommittedAnswer,
     EntryAnswer,
-    GateAnswer,
     HistoryAnswer,
     Reading,
     Saved,
@@ -148,8 +146,8 @@ def check_record(key: str, hash: str | None, status: str | None, signer: str) ->
 def record_status(key: bytes, value: bytes) -> tuple[str, str] | None: ...
 def authenticate(
     ledger: Ledger, names: list[str], author: str | None, components: bool, allow: tuple[bool, bool]
-) -> Call[AuthenticationAnswer]: ...
-def check_gate(ledger: Ledger, policy: GatePolicy, names: list[str]) -> Call[GateAnswer]: ...
+) -> Call[str]: ...
+def check_gate(ledger: Ledger, policy: GatePolicy, names: list[str]) -> Call[str]: ...
 def review(ledger: Ledger, key: str, commit: Commit | None) -> Call[tuple[int | None, str | None, list[bytes]]]: ...
 def notarize(
     ledger: Ledger, values: list[tuple[str, bytes]], commit: Commit | None, retrust: bool, idempotency_key: bytes

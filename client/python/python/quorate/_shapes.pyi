@@ -14,11 +14,7 @@ CommittedAnswer = tuple[int, int, int, list[int], bool, str | None]
 OperationAnswer = tuple[Literal["put", "delete", "erase"], bytes, int, bytes | None, int | None, _Described]
 TransactionAnswer = tuple[int, int, str | None, list[OperationAnswer]]
 
-_Concern = tuple[str | None, str | None, str, str, str | None]
-_Refusal = tuple[str, str, str, Literal["untrusted", "unsupported", "unknown"]]
-AuthenticationAnswer = tuple[bool, list[tuple[str, str | None, str, str, list[_Concern], str | None, list[_Refusal]]]]
 WithdrawalAnswer = tuple[list[str], list[str], list[str]]
-GateAnswer = tuple[Literal["enforce", "report"], list[tuple[str, str | None, bool, list[_Refusal]]]]
 
 class Files(TypedDict):
     policies: list[Path]

@@ -49,6 +49,25 @@ impl Notary {
         Ok(ids.into_iter().map(exception).collect())
     }
 
+    /// Like [`Notary::exempt`], for the platforms of an image. It is enough that the advisory covers one of them.
+    pub async fn exempt_all(
+        &self,
+        artifacts: &[Artifact],
+        name: &str,
+        expires: Micros,
+        reason: &str,
+    ) -> Result<Vec<Exception>, Error> {
+        let mut exceptions = Vec::new();
+        let mut not_covered = None;
+        for artifact in artifacts {
+            match self.exempt(artifact, name, expires, reason).await {
+                Err(error @ Error::Advisory(AdvisoryError::NotCovered { .. })) => not_covered = Some(error),
+                granted => exceptions.extend(granted?),
+            }
+        }
+        not_covered.filter(|_| exceptions.is_empty()).map_or(Ok(exceptions), Err)
+    }
+
     /// Ends the exceptions from the advisories with this id or alias before they expire. Returns whether there were any.
     pub async fn end_exception(&self, artifact: Hash, name: &str) -> Result<bool, Error> {
         // One that is retracted is deleted too, because that retraction may be retracted in turn.

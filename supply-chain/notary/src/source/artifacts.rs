@@ -79,6 +79,11 @@ impl Artifacts {
         &self.notices
     }
 
+    /// The texts of the notices that are warnings.
+    pub fn warnings(&self) -> Vec<String> {
+        self.notices.iter().filter(|notice| notice.is_warning()).map(Notice::to_string).collect()
+    }
+
     /// The directory entries whose contents are not among the artifacts.
     pub fn unchecked(&self) -> &[Unchecked] {
         &self.unchecked

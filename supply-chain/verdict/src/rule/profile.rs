@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use quorate_core::hash::Hash;
 use quorate_core::position::LogIndex;
+use serde::{Serialize, Serializer};
 
 use super::assessment::Assessment;
 use super::ranges::RangeMatch;
@@ -104,19 +105,25 @@ pub struct Components {
 }
 
 /// A component or a document for which the default policy refuses an artifact.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Concern {
     /// The name of the untrusted component; `None` if a document cannot be read.
     pub component: Option<String>,
     /// The key of the record that untrusts the component.
+    #[serde(rename = "sha256", serialize_with = "in_hex")]
     pub key: Option<Hash>,
     /// The id of the advisory, if a version range untrusts the component.
     pub advisory: Option<String>,
     /// The verdict of the component, or [`Verdict::Invalid`] for a document.
+    #[serde(rename = "status")]
     pub verdict: Verdict,
     /// A description for users. It quotes the ledger, so escape it before displaying it.
     pub description: String,
+}
+
+fn in_hex<S: Serializer>(key: &Option<Hash>, serializer: S) -> Result<S::Ok, S::Error> {
+    key.map(|key| key.to_string()).serialize(serializer)
 }
 
 impl Profile {

@@ -1,45 +1,23 @@
-//! Presents the SBOMs and attestations of an artifact, and the concerns that they raise.
+//! An SBOM or an attestation, as `inspection` and `explanation` list it.
 
-use quorate_notary::rule::{self, Contents, Origin};
+use quorate_core::display::count;
+use quorate_verdict::rule::{self, Contents, Origin};
 use serde::Serialize;
-
-use super::text;
-
-/// An untrusted component, or a document that cannot be read.
-#[derive(Debug, Clone, Serialize)]
-pub(crate) struct Concern {
-    pub(crate) component: Option<String>,
-    /// The key of the record that untrusts the component.
-    pub(crate) sha256: Option<String>,
-    pub(crate) status: &'static str,
-    pub(crate) description: String,
-}
 
 /// An SBOM, an attestation, or an erased value that may have named one.
 #[derive(Debug, Serialize)]
-pub(crate) struct Document {
-    pub(crate) origin: &'static str,
-    pub(crate) sha256: Option<String>,
-    pub(crate) key: String,
-    pub(crate) index: String,
-    pub(crate) components: Option<String>,
-    pub(crate) predicate_type: Option<String>,
-    pub(crate) problem: Option<String>,
-}
-
-impl Concern {
-    pub(crate) fn of(concern: &rule::Concern) -> Self {
-        Self {
-            component: concern.component.clone(),
-            sha256: concern.key.map(|key| key.to_string()),
-            status: concern.verdict.word(),
-            description: concern.description.clone(),
-        }
-    }
+pub struct Document {
+    pub origin: &'static str,
+    pub sha256: Option<String>,
+    pub key: String,
+    pub index: String,
+    pub components: Option<String>,
+    pub predicate_type: Option<String>,
+    pub problem: Option<String>,
 }
 
 impl Document {
-    pub(crate) fn of(document: &rule::Document) -> Self {
+    pub fn of(document: &rule::Document) -> Self {
         let (origin, sha256) = match &document.origin {
             Origin::Attached(sha256) => ("attached", Some(sha256.clone())),
             Origin::Attested(sha256) => ("attested", Some(sha256.clone())),
@@ -66,9 +44,9 @@ impl Document {
     }
 
     /// What it contains, or why that is not known. The text is not escaped.
-    pub(crate) fn contents(&self) -> String {
+    pub fn contents(&self) -> String {
         match (&self.components, &self.predicate_type) {
-            (Some(count), _) => text::count(count.parse().unwrap_or_default(), "component"),
+            (Some(number), _) => count(number.parse().unwrap_or_default(), "component"),
             (None, Some(predicate_type)) => predicate_type.clone(),
             (None, None) => format!("unknown: it {}", self.problem.as_deref().unwrap_or_default()),
         }

@@ -3,28 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt as _, TryStreamExt as _};
+use quorate_base::time::rfc3339;
 use quorate_client::{Hash, Ledger, LogIndex, ReadOptions};
 use quorate_notary::rule::Profile;
 use quorate_notary::{Assessment, Lookup, Provenance, Record, Review};
-use serde::Serialize;
 
-use crate::error::CliError;
-use crate::output::time;
+use super::report::Authorship;
+use crate::error::Error;
 
 const READS_IN_FLIGHT: usize = 32;
 const KEYS_PER_READ: usize = 500;
 /// Without `--reason`, users state one with `--attr reason=TEXT`.
 const REASON_ATTRIBUTE: &str = "reason";
-
-/// Who committed a transaction, and when.
-#[derive(Debug, Clone, Serialize)]
-pub(super) struct Authorship {
-    pub(super) index: String,
-    pub(super) time: String,
-    /// As reported by the leader of that time, unless it is signed.
-    pub(super) author: Option<String>,
-    pub(super) signed_by: Option<String>,
-}
 
 pub(super) struct Authors {
     transactions: BTreeMap<LogIndex, Authorship>,
@@ -38,11 +28,7 @@ pub(super) fn withdrawals(review: &Review) -> impl Iterator<Item = &Assessment> 
 }
 
 impl Authors {
-    pub(super) async fn read(
-        ledger: &Ledger,
-        lookup: &Lookup,
-        profiles: &[Profile],
-    ) -> Result<Self, CliError> {
+    pub(super) async fn read(ledger: &Ledger, lookup: &Lookup, profiles: &[Profile]) -> Result<Self, Error> {
         let mut indexes = BTreeSet::new();
         let mut without_reason = BTreeMap::<_, BTreeSet<_>>::new();
         for profile in profiles {
@@ -66,13 +52,13 @@ impl Authors {
         let batches = without_reason.into_iter().flat_map(|(index, keys)| {
             Vec::from_iter(keys).chunks(KEYS_PER_READ).map(|keys| (index, keys.to_vec())).collect::<Vec<_>>()
         });
-        let attributes = futures::stream::iter(batches).map(|(index, keys)| attributes(ledger, keys, index));
+        let reads: Vec<_> = batches.map(|(index, keys)| attributes(ledger, keys, index)).collect();
         let provenances = lookup.provenances(indexes).await?.into_iter();
         Ok(Self {
             transactions: provenances
                 .map(|(index, provenance)| (index, authorship(index, provenance)))
                 .collect(),
-            attributes: attributes
+            attributes: futures::stream::iter(reads)
                 .buffer_unordered(READS_IN_FLIGHT)
                 .try_concat()
                 .await?
@@ -93,7 +79,7 @@ impl Authors {
 fn authorship(index: LogIndex, Provenance { time, name, signer, .. }: Provenance) -> Authorship {
     Authorship {
         index: index.to_string(),
-        time: time::rfc3339(time),
+        time: rfc3339(time),
         author: signer.as_ref().map(|signer| signer.author().to_owned()).or(name),
         signed_by: signer.map(|signer| signer.key_id().to_string()),
     }
@@ -104,7 +90,7 @@ async fn attributes(
     ledger: &Ledger,
     keys: Vec<Hash>,
     index: LogIndex,
-) -> Result<Vec<(Hash, Option<String>)>, CliError> {
+) -> Result<Vec<(Hash, Option<String>)>, Error> {
     let names: Vec<_> = keys.iter().map(Hash::to_string).collect();
     let reads = ledger.get_many(&names, ReadOptions::new().at(index)).await?;
     let reasons = names.iter().zip(reads).map(|(name, read)| {

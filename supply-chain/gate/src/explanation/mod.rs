@@ -1,0 +1,9 @@
+//! Why a gate refuses or allows an artifact, who caused that, and what would lift it: see [`Gate::explain`](crate::Gate::explain).
+
+mod authors;
+mod chain;
+mod report;
+
+pub use report::{
+    Advisory, Authorship, Exemption, Explained, Explanation, StoredDocument, Withdrawal, subject,
+};
