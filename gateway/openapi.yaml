@@ -263,7 +263,13 @@ paths:
                 type: object
                 required: [passed, verdict, artifacts, checkpoint]
                 properties:
+                  ledger: {type: string}
                   passed: {type: boolean}
+                  trusted: {type: boolean, description: Whether every artifact and listed component is trusted. Some can pass without that.}
+                  not_trusted: {$ref: "#/components/schemas/Decimal"}
+                  demanded_signer: {type: string, nullable: true}
+                  demanded_author: {type: string, nullable: true}
+                  verified: {type: boolean}
                   verdict: {type: string, enum: [passed, unsupported, unknown, untrusted]}
                   artifacts: {type: array, items: {$ref: "#/components/schemas/ArtifactStatus"}}
                   checkpoint: {$ref: "#/components/schemas/Checkpoint"}
@@ -300,6 +306,7 @@ paths:
                 required: [allowed, artifacts, checkpoints]
                 properties:
                   allowed: {type: boolean}
+                  break_glass: {type: string, nullable: true, description: Always null here.}
                   artifacts: {type: array, items: {$ref: "#/components/schemas/Decision"}}
                   checkpoints: {type: array, items: {$ref: "#/components/schemas/Checkpoint"}}
         default: {$ref: "#/components/responses/Problem"}
@@ -562,7 +569,18 @@ components:
               ranges:
                 description: The version ranges that were untrusted, each with the id of its advisory.
                 type: array
-                items: {type: object, required: [advisory, range], properties: {advisory: {type: string}, range: {type: string}}}
+                items:
+                  type: object
+                  required: [advisory, range]
+                  properties:
+                    advisory: {type: string}
+                    range: {type: string}
+                    lift: {type: string, description: The command that lifts it.}
+              ledger: {type: string}
+              status: {type: string, enum: [trusted, untrusted]}
+              distinct: {$ref: "#/components/schemas/Decimal"}
+              transactions: {$ref: "#/components/schemas/Decimal"}
+              size: {$ref: "#/components/schemas/Decimal"}
               warnings: {type: array, items: {type: string}}
               replayed: {type: boolean, description: Whether this is the result of an earlier attempt. The status may have changed since.}
               checkpoint: {$ref: "#/components/schemas/Checkpoint"}
@@ -666,6 +684,9 @@ components:
         origin: {type: string}
         size: {$ref: "#/components/schemas/Decimal"}
         log_root: {type: string}
+        cosigners:
+          type: array
+          items: {type: object, required: [name, time], properties: {name: {type: string}, time: {type: string, format: date-time}}}
     Artifacts:
       type: array
       minItems: 1
@@ -688,6 +709,12 @@ components:
         sha256: {type: string}
         status: {type: string, enum: [trusted, untrusted, unsupported, unknown, invalid, other_author, no_sbom]}
         index: {type: string, nullable: true, description: The transaction that wrote the deciding record or range.}
+        revision: {type: string, nullable: true}
+        artifact: {type: string, description: 'The kind of artifact, such as hash, package or component.'}
+        claimed_signer: {type: string, nullable: true, description: The unverified signer name in the record.}
+        receipt: {type: string, nullable: true, description: Always null here.}
+        recorded_as: {type: string, description: The name in the record if it differs.}
+        withdrawn_as: {type: string, description: Another identity whose record decided the status.}
         advisory: {type: string, nullable: true, description: The id of the advisory whose version range decided the status.}
         reason: {type: string}
         component_of: {type: string, nullable: true}
@@ -713,6 +740,7 @@ components:
         status: {type: string, description: The status that authenticate would report under this policy.}
         allowed: {type: boolean, description: Always true in report mode.}
         mode: {type: string, enum: [enforce, report]}
+        reused: {type: boolean, description: Always false here.}
         refusals: {$ref: "#/components/schemas/Refusals"}
     Refusals:
       description: The rules that the artifact breaks, the most severe first.

@@ -6,6 +6,7 @@ use indicatif::ProgressBar;
 use quorate_base::time::rfc3339;
 use quorate_client::{CheckpointOptions, Micros};
 use quorate_context::ContextError;
+use quorate_mirror::withdrawal::Destination;
 use quorate_mirror::{Coverage, Mirror, Snapshot, Source, Target, Updated, Verified};
 use serde::Serialize;
 
@@ -77,13 +78,10 @@ impl LocalCopy {
         Ok(Target::in_directory(&directory, &format!("{}/{}", session.client.cluster(), session.ledger_name)))
     }
 
-    /// The file that the user has named, or the default copy of this origin's artifacts if it exists.
-    pub(crate) fn kept(&self, origin: &str) -> Option<PathBuf> {
-        let default = || match Target::in_directory(&quorate_context::default_artifacts_dir().ok()?, origin) {
-            Target::Sqlite(file) if file.is_file() => Some(file),
-            _ => None,
-        };
-        self.database.clone().or_else(default)
+    /// The selected ledger, with the copies that a withdrawal may search.
+    pub(crate) fn destination(&self, session: &Session) -> Destination {
+        let directory = quorate_context::default_artifacts_dir().ok();
+        Destination { ledger: session.ledger.clone(), database: self.database.clone(), directory }
     }
 }
 

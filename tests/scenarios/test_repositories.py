@@ -47,7 +47,7 @@ def test_an_apt_repository_needs_a_valid_signature_and_every_digest_follows_from
     work.sh(f"quorate notarize {source}")
     assert "neither InRelease nor Release.gpg" in refused()
     work.sh(f"{gpg} -u ours --armor --detach-sign -o {release}.gpg {release}")
-    assert "warnings" not in work.json(f"quorate notarize {source} --keyring ours.gpg")
+    assert work.json(f"quorate notarize {source} --keyring ours.gpg")["warnings"] == []
     original = release.read_text()
     release.write_text(f"{original}Label: changed\n")
     assert "does not match the contents" in refused()

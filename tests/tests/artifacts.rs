@@ -81,7 +81,7 @@ fn exclusions_are_meant_as_written(shell: &Shell) {
         let ran = run(shell, 0, &format!("quorate notarize d --exclude \"{written}\" -q -o json"));
         let document = ran.document();
         assert_eq!(document["artifacts"].as_array().unwrap().len(), 3, "{written}");
-        assert_eq!(document.get("warnings"), None, "{written}");
+        assert_eq!(document["warnings"].to_string(), "[]", "{written}");
         assert!(!ran.stderr.contains("--exclude"), "{written}: {}", ran.stderr);
     }
     run(shell, 2, "echo secret > secret.log; quorate notarize d secret.log --exclude '*.log'");

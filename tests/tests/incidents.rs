@@ -34,6 +34,7 @@ fn the_commands_of_the_page_work() {
     run(&shell, 4, "quorate impact DEMO-3");
     let range = "'pkg:maven/org.example/tracelog@<3'";
     assert!(run(&shell, 0, &format!("quorate where-used {range}")).stdout.contains("shop.tar"));
+    assert!(run(&shell, 0, "quorate impact --name tracelog").stdout.contains("shop.tar"));
     let explained = run(&shell, 0, &format!("quorate explain {range} -o json")).document();
     assert_eq!(explained["artifacts"][0]["advisories"][0]["id"], "DEMO-1");
     let checked = run(&shell, 4, "quorate authenticate sbom://base.cdx.json -o json").document();

@@ -34,8 +34,12 @@ async fn check_roles(cluster: &Cluster, options: &str) {
         let puts =
             (0..20).map(|number| ledger.commit(Transaction::new().put(format!("{name}{number}"), "v")));
         for committed in try_join_all(puts).await.unwrap() {
-            let provenance = ledger.provenance(committed.index).await.unwrap();
-            assert_eq!(provenance, (Some(name.to_owned()), held.min(Authority::Approve)));
+            let (record, attribution) =
+                ledger.attributed_transaction(committed.index, false, Default::default()).await.unwrap();
+            assert_eq!(
+                (record.author.as_deref(), attribution.unmarked_authority()),
+                (Some(name), held.min(Authority::Approve))
+            );
         }
         ledger.commit(Transaction::new().seal(format!("{name}0"))).await.unwrap();
         let writes = [

@@ -112,7 +112,7 @@ fn every_command_refuses_an_untrusted_component(Scene { builder, notary, .. }: &
     }
     let document = run(builder, 4, "quorate authenticate app tool -o json").document();
     assert_eq!(document["artifacts"][0]["concerns"][0]["component"], "pkg:npm/right@1");
-    assert_eq!(document["artifacts"][1].get("concerns"), None);
+    assert_eq!(document["artifacts"][1]["concerns"].to_string(), "[]");
 
     assert_contains(&run(builder, 0, "quorate where-used right").stdout, &["untrusted  pkg:npm/right@1"]);
     let document = run(builder, 0, "quorate inspect app -o json").document();

@@ -97,6 +97,8 @@ fn unclassified(shell: &Shell) -> Vec<String> {
     let tested = COVERING.iter().map(|it| it.0).chain(REFUSING.iter().chain(OF_ONE_LEDGER).map(|it| it.0));
     let mut classified: BTreeSet<_> = tested
         .chain(WITHOUT_LEDGER.iter().copied())
+        // A hidden command has no page.
+        .filter(|path| *path != "where-used")
         .map(|path| format!("quorate-{}.1", path.replace(' ', "-")))
         .collect();
     let mut pages = Vec::new();

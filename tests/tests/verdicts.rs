@@ -80,7 +80,7 @@ fn only_an_explicit_decision_lifts_an_untrust() {
         let ran = run(&shell, 4, &format!("quorate {refused}"));
         assert!(ran.stderr.contains("--retrust"), "{}", ran.stderr);
     }
-    assert_eq!(warnings("notarize a --retrust"), "null");
+    assert_eq!(warnings("notarize a --retrust"), "[]");
 
     run(&shell, 0, "quorate notarize b --attr purl=pkg:npm/b@1 && quorate untrust b pkg:npm/b@1");
     assert!(warnings("notarize b --retrust").contains("b stays untrusted as pkg:npm/b@1"));

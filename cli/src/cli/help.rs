@@ -57,7 +57,7 @@ impl Group {
         let header = styles.get_header();
         let literal = styles.get_literal();
         let about = |command: &Command| command.get_about().map(ToString::to_string).unwrap_or_default();
-        let mut commands = self.commands.get_subcommands();
+        let mut commands = self.commands.get_subcommands().filter(|command| !command.is_hide_set());
         let mut lines = vec![format!("{header}{}:{header:#}", about(&self.commands))];
         for command in commands.by_ref().take(summaries) {
             lines.push(format!(

@@ -46,7 +46,8 @@ fn the_short_help_fits_a_screen_and_both_name_every_command() {
     let short = printed("-h");
     let long = printed("--help");
     assert!(short.lines().count() <= 50, "{short}");
-    for command in Cli::command().get_subcommands() {
+    assert!(!short.contains("where-used") && !long.contains("where-used"));
+    for command in Cli::command().get_subcommands().filter(|command| !command.is_hide_set()) {
         let name = command.get_name();
         let names_it =
             |line: &str| line.split("  ").nth(1).is_some_and(|it| it.split(',').any(|it| it.trim() == name));

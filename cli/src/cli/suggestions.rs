@@ -50,7 +50,7 @@ pub(super) const COMMANDS: &[(&[&str], &[&str])] = &[
         &["inspect", "status", "ledger show", "trail show", "policy show", "context show", "hardening show"],
     ),
     (&["tail", "follow", "subscribe", "log", "logs"], &["watch", "events", "history"]),
-    (&["query", "select", "search", "find"], &["sql", "scan", "where-used"]),
+    (&["query", "select", "search", "find"], &["sql", "scan", "impact"]),
     (&["start", "run", "serve", "up"], &["dev", "server", "gateway"]),
     (&["setup", "bootstrap", "install"], &["init", "dev"]),
     (&["snapshot", "dump"], &["backup create", "export"]),

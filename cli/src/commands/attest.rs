@@ -4,14 +4,14 @@ mod registry;
 
 use std::path::PathBuf;
 
-use quorate_sigstore::{Attestations, Document, read_public_key};
+use quorate_sigstore::{AttestationReport, Attestations, Document, read_public_key};
 use serde::Serialize;
 
 use self::registry::{Selection, Skipped};
 use crate::args::{Global, LogArgs, read_file};
 use crate::attached::image_in;
 use crate::error::{CliError, Exit};
-use crate::output::sigstore::{self, AttestationRow};
+use crate::output::sigstore;
 use crate::output::text;
 use crate::session::online;
 
@@ -49,7 +49,7 @@ pub(crate) struct Args {
 #[derive(Debug, Serialize)]
 struct Stored {
     ledger: String,
-    attestations: Vec<AttestationRow>,
+    attestations: Vec<AttestationReport>,
     skipped: Vec<Skipped>,
 }
 
@@ -96,12 +96,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         }
         for attestation in &selection.attestations {
             store.store(attestation).await?;
-            if attestation.is_entry_lost {
-                session.output.warn(&format!(
-                    "the log entry of attestation {} was lost in a restore, so it is no approval; sign it again",
-                    attestation.sha256
-                ));
-            }
+            attestation.warning().iter().for_each(|warning| session.output.warn(warning));
         }
         let stored = Stored {
             ledger: session.ledger_name.clone(),

@@ -1,19 +1,18 @@
 //! `quorate impact`: the artifacts and running Pods that an untrust or an advisory affects.
 
-use quorate_mirror::{Cell, Snapshot, Subject};
+use quorate_mirror::{Cell, ImpactReport, Snapshot, Subject};
 
 use super::sql::csv_line;
 use crate::args::{Global, RowFormat};
 use crate::copy::LocalCopy;
 use crate::error::{CliError, Exit};
-use crate::output::impact::{Document, table};
+use crate::output::impact::{coverage, table, warn};
 use crate::output::{Table, text};
 use crate::session::{Session, online};
 
-pub(super) mod near;
 mod pods;
 
-/// List the artifacts that untrusts and advisories affect, and by which components
+/// List the artifacts that contain a package, or that an untrust or advisory affects
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Without a subject, lists what is affected by any untrust or advisory that is in force, or by a
@@ -28,12 +27,17 @@ if a document that cannot be read may list a subject.
 
   quorate impact
   quorate impact 'pkg:maven/org.apache.logging.log4j/log4j-core@>=2.0,<2.15'
+  quorate impact --name openssl
   quorate impact MAL-2026-1 -o csv > affected.csv
   quorate impact --admission https://admission.example:8443")]
 pub(crate) struct Args {
     /// A package URL with a version or a range, a SHA-256 digest, or the ID of an advisory
     #[arg(value_name = "SUBJECT")]
     subjects: Vec<String>,
+
+    /// Search for the packages of any ecosystem that have this name; may be repeated
+    #[arg(long, value_name = "NAME[@VERSION]")]
+    name: Vec<String>,
 
     /// The earlier spelling of --output csv, which it overrides
     #[arg(long, hide = true, value_name = "FORMAT", value_parser = ["csv"])]
@@ -68,7 +72,8 @@ const COLUMNS: [&str; 16] = [
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let next = "write pkg:TYPE/NAME@VERSION, a range in quotes (docs/version-ranges.md), sha256:HEX or the ID of an advisory";
     let parse = |text: &String| Subject::parse(text).map_err(|error| CliError::usage(error, next));
-    let subjects = args.subjects.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
+    let named = args.name.iter().map(|name| parse_package(name));
+    let subjects = args.subjects.iter().map(parse).chain(named).collect::<Result<Vec<_>, _>>()?;
     let gateway = args.gateway.client(global.timeout)?;
     let is_csv = args.format.is_some() || global.output.rows() == Some(RowFormat::Csv);
     online(global, async |session| {
@@ -76,8 +81,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         let impact = snapshot.impact(&subjects).await?;
         let unmatched: Vec<_> = impact.unmatched.iter().map(|position| &subjects[*position]).collect();
         require_advisories(session, &mut snapshot, &unmatched).await?;
-        let mut document = Document::new(&session.ledger_name, impact, &snapshot.updated.checkpoint);
-        document.warnings = near::warnings(&session.ledger_name, &mut snapshot, &unmatched).await?;
+        let mut document = snapshot.report(&session.ledger_name, impact, &unmatched).await?;
         // The artifacts are worth printing even if the gateway is down.
         let mut result = Ok(Exit::Done);
         if let Some(gateway) = gateway {
@@ -88,7 +92,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         } else {
             session.output.result("impact", &document, layout)?;
         }
-        document.warn(session.output);
+        warn(&document, session.output);
         if is_csv {
             session.output.hint(&summary(&document));
         }
@@ -104,6 +108,20 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     })
 }
 
+pub(super) fn parse_package(text: &str) -> Result<Subject, CliError> {
+    let subject = Subject::parse_package(text).map_err(|error| {
+        CliError::usage(
+            error,
+            "correct the range and keep it in quotes; docs/version-ranges.md lists the forms",
+        )
+    })?;
+    subject.ok_or_else(|| {
+        let next =
+            "write pkg:TYPE/NAME@VERSION, a name, or hash: and 64 hex digits; a range needs a package URL";
+        CliError::usage(format!("{text:?} does not name a package"), next)
+    })
+}
+
 /// A mistyped id must not look like an advisory that affects nothing.
 async fn require_advisories(
     session: &Session,
@@ -116,14 +134,14 @@ async fn require_advisories(
         {
             return Err(CliError::not_found(
                 format!("the ledger {} has no advisory {id:?}", session.ledger_name),
-                "`quorate advisory list` shows the IDs; name a package as pkg:TYPE/NAME, or search with `quorate where-used NAME`",
+                "`quorate advisory list` shows the IDs; name a package as pkg:TYPE/NAME, or search by its name with --name",
             ));
         }
     }
     Ok(())
 }
 
-fn layout(document: &Document) -> String {
+fn layout(document: &ImpactReport) -> String {
     let mut pods = Table::new(["NAMESPACE", "POD", "CONTAINER", "IMAGE"]);
     for it in document.pods.iter().flat_map(|pods| &pods.containers) {
         pods.row([&it.namespace, &it.pod, &it.container, &it.image]);
@@ -133,7 +151,7 @@ fn layout(document: &Document) -> String {
     format!("{}{}\n", tables.join("\n"), summary(document))
 }
 
-fn summary(document: &Document) -> String {
+fn summary(document: &ImpactReport) -> String {
     let artifacts = &document.impact.artifacts;
     let stopped = text::thousands(artifacts.iter().filter(|artifact| artifact.stopped).count());
     let pods = document.pods.as_ref().map(|pods| {
@@ -141,11 +159,11 @@ fn summary(document: &Document) -> String {
         format!("; {} (last complete check: {time})", text::count(pods.containers.len(), "running container"))
     });
     let affected = text::count(artifacts.len(), "artifact");
-    format!("{affected} affected, {stopped} stopped{}\n{}", pods.unwrap_or_default(), document.coverage())
+    format!("{affected} affected, {stopped} stopped{}\n{}", pods.unwrap_or_default(), coverage(document))
 }
 
 /// One row for each cause of each finding, and one for each document that could not be read.
-fn csv(document: &Document, size: u64) -> String {
+fn csv(document: &ImpactReport, size: u64) -> String {
     let size = size.to_string();
     let line = |cells: &[&str]| {
         csv_line(&Vec::from_iter(

@@ -1,15 +1,13 @@
 //! `quorate retract`: records the decision that some facts about artifacts no longer count.
 
-use std::collections::BTreeSet;
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 
 use clap::ArgGroup;
 use quorate_admin::access::can_authenticate;
 use quorate_base::time::clock;
 use quorate_client::{Hash, LogIndex, Micros};
 use quorate_core::hash::ParseHashError;
-use quorate_notary::rule::Origin;
-use quorate_notary::{Retractable, RetractedCounts, RetractionPlan};
+use quorate_notary::{Retractable, RetractedCounts};
 use serde::Serialize;
 
 use crate::args::{Global, Position, hash_named, parse_since};
@@ -93,11 +91,8 @@ pub(crate) struct Args {
 struct Document {
     ledger: String,
     dry_run: bool,
-    transactions: String,
-    approvals: String,
-    withdrawals: String,
-    documents: String,
-    other_writes: String,
+    #[serde(flatten)]
+    removed: RetractedCounts,
     /// The last transaction that recorded the decision.
     index: Option<String>,
     repairs: String,
@@ -117,7 +112,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         for what in select(session, args).await? {
             plans.push(notary.plan_retraction(&what).await?);
         }
-        let removed = total(&plans);
+        let removed = RetractedCounts::total(&plans);
         if let Some((principal, since)) = args.author.as_deref().zip(args.since) {
             review_author(session, args, principal, since, removed).await?;
         }
@@ -135,7 +130,12 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
 
 async fn select(session: &Session, args: &Args) -> Result<Vec<Retractable>, CliError> {
     if let Some(name) = &args.artifact {
-        return facts_of(session, args, name).await;
+        let artifacts = hash_named(name, &args.exclude, session.output).await?;
+        let name = name.to_string_lossy();
+        return Ok(session
+            .notary()
+            .find_retractable(&name, artifacts.distinct(), &args.document, args.erased)
+            .await?);
     }
     let author = args.author.clone().zip(args.since).map(|(name, since)| Retractable::Author(name, since));
     let index = match args.transaction {
@@ -155,51 +155,6 @@ async fn select(session: &Session, args: &Args) -> Result<Vec<Retractable>, CliE
         None => None,
     };
     Ok(author.into_iter().chain(index.map(Retractable::Transaction)).collect())
-}
-
-/// The platforms of an image are separate artifacts. They share some documents, and a document may belong to only one.
-async fn facts_of(session: &Session, args: &Args, name: &OsStr) -> Result<Vec<Retractable>, CliError> {
-    let artifacts = hash_named(name, &args.exclude, session.output).await?;
-    let mut selected = Vec::new();
-    let mut seen = BTreeSet::new();
-    let mut missing: BTreeSet<_> = args.document.iter().collect();
-    let stated = session.notary().stated_documents(artifacts.distinct()).await?;
-    for (artifact, documents) in artifacts.distinct().iter().zip(stated) {
-        let mut digests = Vec::new();
-        let mut has_erased = false;
-        for document in documents.iter().filter(|document| seen.insert(document.fact())) {
-            match &document.origin {
-                Origin::Attached(sha256) | Origin::Attested(sha256) if args.document.contains(sha256) => {
-                    missing.remove(sha256);
-                    digests.push(sha256.clone());
-                }
-                Origin::Attached(_) | Origin::Attested(_) => {}
-                Origin::Erased => has_erased = true,
-            }
-        }
-        if args.erased && has_erased {
-            selected.push(Retractable::Erased(artifact.clone()));
-        } else if !digests.is_empty() {
-            selected.push(Retractable::Documents(artifact.clone(), digests));
-        }
-    }
-    if let Some(sha256) = missing.pop_first() {
-        let name = name.to_string_lossy().into_owned();
-        return Err(quorate_notary::Error::NoSuchDocument { name, sha256: sha256.clone() }.into());
-    }
-    Ok(selected)
-}
-
-fn total(plans: &[RetractionPlan]) -> RetractedCounts {
-    let mut total = RetractedCounts::default();
-    for RetractionPlan { removed, .. } in plans {
-        total.transactions += removed.transactions;
-        total.approvals += removed.approvals;
-        total.withdrawals += removed.withdrawals;
-        total.documents += removed.documents;
-        total.other_writes += removed.other_writes;
-    }
-    total
 }
 
 /// States the consequences of retracting a principal's writes, and asks for confirmation.
@@ -271,11 +226,7 @@ fn report(
     let document = Document {
         ledger: session.ledger_name.clone(),
         dry_run: args.dry_run,
-        transactions: removed.transactions.to_string(),
-        approvals: removed.approvals.to_string(),
-        withdrawals: removed.withdrawals.to_string(),
-        documents: removed.documents.to_string(),
-        other_writes: removed.other_writes.to_string(),
+        removed,
         index: index.map(|index| index.to_string()),
         repairs: repairs.to_string(),
     };
@@ -300,14 +251,16 @@ mod tests {
 
     #[test]
     fn the_document_keeps_its_form() {
+        let mut removed = RetractedCounts::default();
+        removed.transactions = 1;
+        removed.approvals = 2;
+        removed.withdrawals = 3;
+        removed.documents = 4;
+        removed.other_writes = 5;
         let document = Document {
             ledger: "default".into(),
             dry_run: false,
-            transactions: "1".into(),
-            approvals: "2".into(),
-            withdrawals: "3".into(),
-            documents: "4".into(),
-            other_writes: "5".into(),
+            removed,
             index: some("17"),
             repairs: "6".into(),
         };

@@ -1,6 +1,8 @@
 //! `quorate untrust` and `quorate unsupport`: record another status for artifacts, and show what that stops.
 
 use quorate_base::time::clock::Stopwatch;
+use quorate_mirror::ImpactReport;
+use quorate_mirror::withdrawal::{Destination, Withdrawal};
 use quorate_notary::report::{Notarization, WrittenRange};
 use quorate_notary::{Record, Status};
 use serde::Serialize;
@@ -9,17 +11,14 @@ use super::notarize::{LISTED, describe};
 use crate::args::{ArtifactArgs, Global, RecordArgs};
 use crate::copy::LocalCopy;
 use crate::error::{CliError, Exit};
-use crate::output::impact::{Document, component, short_digest};
+use crate::output::impact::{component, coverage, short_digest, warn};
 use crate::output::notary::Timed;
 use crate::output::{Table, text, time};
 use crate::session::{Session, online};
 
-mod effect;
-mod elsewhere;
-mod search;
+mod choice;
 
-use effect::Request;
-pub(crate) use elsewhere::require_ledger_of_records;
+pub(super) use choice::require_right_ledger;
 
 /// `unsupport` has the same arguments.
 pub(crate) const UNSUPPORT_HELP: &str = "\
@@ -81,7 +80,7 @@ struct Retraction<'a> {
     #[serde(flatten)]
     recorded: Timed<Notarization>,
     /// `None` if it is not known.
-    impact: Option<&'a Document>,
+    impact: Option<&'a ImpactReport>,
 }
 
 pub(crate) fn untrust(global: &Global, args: &Args) -> Result<Exit, CliError> {
@@ -97,23 +96,28 @@ async fn run(global: &Global, session: &Session, args: &Args, status: Status) ->
     let artifacts = args.artifacts.hash(session.output).await?;
     let mut claim = args.record.claim();
     claim.attributes.extend(args.advisory.clone().map(|id| (Record::ADVISORY.to_owned(), id)));
-    let request = Request::new(&artifacts, status, &claim)?;
-    if args.advisory.is_some() && request.has_records() {
+    let withdrawal = Withdrawal::new(&artifacts, status, &claim)?;
+    if args.advisory.is_some() && withdrawal.has_records() {
         session.output.warn(
             "--advisory applies only to package URLs; the other artifacts get a record that `quorate notarize --retrust` lifts",
         );
     }
     let has_metadata =
         claim.attributes.iter().any(|(name, _)| ![Record::REASON, Record::ADVISORY].contains(&name.as_str()));
-    if !request.has_records() && (has_metadata || global.has_flag("signer")) {
+    if !withdrawal.has_records() && (has_metadata || global.has_flag("signer")) {
         return Err(CliError::usage(
             "--attr and --signer would have no effect, because an advisory stores only a reason",
             "put that information in --reason",
         ));
     }
-    let choice = request.require_right_ledger(session, &args.copy).await?;
+    let to = args.copy.destination(session);
+    let conclusion = require_right_ledger(session, withdrawal.check_ledger(&to)).await?;
     if args.dry_run {
-        return dry_run(session, args, request).await.and_then(|_| choice.conclude());
+        let report = withdrawal.before_write(&to, args.copy.artifacts(session).await?).await?;
+        session.output.result("impact", &report, |report| stops(report, "would stop", usize::MAX))?;
+        warn(&report, session.output);
+        session.output.hint("nothing was written; to record it, leave out --dry-run");
+        return conclusion;
     }
     let notary = session.notary();
     let recorded = match status {
@@ -126,7 +130,7 @@ async fn run(global: &Global, session: &Session, args: &Args, status: Status) ->
     if !session.output.is_document() {
         session.output.text(&(describe(&recorded, elapsed) + &advisories(&report.ranges)))?;
     }
-    let impact = request.after_write(session, &args.copy).await;
+    let impact = after_write(session, withdrawal, &to).await;
     if session.output.is_document() {
         let recorded = Timed { report, seconds: time::seconds_exact(elapsed) };
         session
@@ -136,16 +140,23 @@ async fn run(global: &Global, session: &Session, args: &Args, status: Status) ->
         // The write has succeeded, so a reader that has left since is no failure.
         session.output.text(&stops(document, "stops", LISTED)).ok();
     }
-    impact.iter().for_each(|document| document.warn(session.output));
-    choice.conclude()
+    impact.iter().for_each(|report| warn(report, session.output));
+    conclusion
 }
 
-async fn dry_run(session: &Session, args: &Args, request: Request) -> Result<Exit, CliError> {
-    let document = request.before_write(session, args.copy.artifacts(session).await?).await?;
-    session.output.result("impact", &document, |document| stops(document, "would stop", usize::MAX))?;
-    document.warn(session.output);
-    session.output.hint("nothing was written; to record it, leave out --dry-run");
-    Ok(Exit::Done)
+/// The write has succeeded, so a failure to find out what it stops is only a warning.
+async fn after_write(session: &Session, withdrawal: Withdrawal, to: &Destination) -> Option<ImpactReport> {
+    let problem = match withdrawal.after_write(to).await {
+        Ok(Some(report)) => return Some(report),
+        Ok(None) => "that takes longer without a current local copy".to_owned(),
+        Err(error) => CliError::from(error).full_message(),
+    };
+    let ledger = &session.ledger_name;
+    session.output.warn(&format!(
+        "the status is recorded in the ledger {ledger}, but what it stops is not listed: {}; run `quorate impact --ledger {ledger}`",
+        text::line(&problem)
+    ));
+    None
 }
 
 /// One line for each advisory.
@@ -158,7 +169,7 @@ fn advisories(ranges: &[WrittenRange]) -> String {
     ranges.chunk_by(|one, next| one.advisory == next.advisory).map(line).collect()
 }
 
-fn stops(document: &Document, verb: &str, limit: usize) -> String {
+fn stops(document: &ImpactReport, verb: &str, limit: usize) -> String {
     let artifacts = &document.impact.artifacts;
     // An artifact that is exempt from this withdrawal can be refused for another reason.
     let stopped: Vec<_> = artifacts.iter().filter(|it| it.findings.iter().any(|it| it.stopped)).collect();
@@ -178,5 +189,5 @@ fn stops(document: &Document, verb: &str, limit: usize) -> String {
     };
     let more = if stopped.len() > limit { "; `quorate impact` lists all of them" } else { "" };
     let (count, ledger) = (text::count(stopped.len(), "artifact"), &document.ledger);
-    format!("in the ledger {ledger}, this {verb} {count}{exempt}{more}\n{table}{}\n", document.coverage())
+    format!("in the ledger {ledger}, this {verb} {count}{exempt}{more}\n{table}{}\n", coverage(document))
 }

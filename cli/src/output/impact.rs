@@ -1,10 +1,8 @@
 //! Presents what an untrust or an advisory affects.
 
-use quorate_client::CertifiedCheckpoint;
-use quorate_mirror::{Affected, Cause, Finding, Impact};
-use serde::{Deserialize, Serialize};
+use quorate_mirror::{Affected, Cause, Finding, Impact, ImpactReport};
 
-use super::{Output, Table, json, text};
+use super::{Output, Table, text};
 
 /// A feed can list thousands of versions in one range. The JSON output has all of them.
 const MAX_RANGE: usize = 80;
@@ -12,90 +10,39 @@ const SHOWN_UNREADABLE: usize = 10;
 pub(crate) const AWAITS_ACCEPTANCE: &str = "the cluster was restored and may have lost untrusts, so every artifact is refused until an \
     administrator runs `quorate backup reconcile` and `quorate backup accept` (docs/operations/restore.md)";
 
-/// The document `impact`.
-#[derive(Debug, Serialize)]
-pub(crate) struct Document {
-    pub(crate) ledger: String,
-    #[serde(flatten)]
-    pub(crate) impact: Impact,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) pods: Option<Pods>,
-    pub(crate) checkpoint: json::Checkpoint,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) warnings: Vec<String>,
-    #[serde(skip)]
-    proof: String,
+/// Says what was searched and what is not known.
+pub(crate) fn coverage(report: &ImpactReport) -> String {
+    let Impact { searched, without_sbom, .. } = report.impact;
+    let unknown = match without_sbom {
+        0 => String::new(),
+        1 => "; 1 artifact has no SBOM, so its contents are unknown".to_owned(),
+        _ => format!(
+            "; {} artifacts have no SBOM, so their contents are unknown",
+            text::thousands(without_sbom)
+        ),
+    };
+    format!(
+        "searched {} as of {}, {}{unknown}",
+        text::count(searched, "SBOM"),
+        report.checkpoint.origin,
+        text::certified_by(&report.certified)
+    )
 }
 
-/// The running containers that an admission gateway has flagged. The gateway's statement is not proven.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Pods {
-    pub(crate) checked_at: Option<String>,
-    pub(crate) containers: Vec<Container>,
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Container {
-    pub(crate) namespace: String,
-    pub(crate) pod: String,
-    pub(crate) container: String,
-    pub(crate) image: String,
-    /// The digests of the affected artifacts that it runs.
-    #[serde(default)]
-    pub(crate) artifacts: Vec<String>,
-    /// The digests that the gateway has checked. Gateways of earlier releases do not state them.
-    #[serde(default, skip_serializing)]
-    pub(crate) digests: Vec<String>,
-    #[serde(skip_serializing)]
-    pub(crate) refusals: Vec<Refusal>,
-}
-
-#[derive(Debug, Deserialize)]
-pub(crate) struct Refusal {
-    pub(crate) verdict: String,
-}
-
-impl Document {
-    pub(crate) fn new(ledger: &str, impact: Impact, checkpoint: &CertifiedCheckpoint) -> Self {
-        Self {
-            ledger: ledger.to_owned(),
-            impact,
-            pods: None,
-            checkpoint: json::Checkpoint::of(checkpoint),
-            warnings: Vec::new(),
-            proof: format!("{}, {}", checkpoint.checkpoint().origin, text::certified_by(checkpoint)),
-        }
+pub(crate) fn warn(report: &ImpactReport, output: Output) {
+    let unreadable = &report.impact.unreadable;
+    for it in unreadable.iter().take(SHOWN_UNREADABLE) {
+        let name = it.name.as_ref().unwrap_or(&it.digest);
+        output.warn(&text::line(&format!("{name} was not searched completely: {}", it.problem)));
     }
-
-    /// Says what was searched and what is not known.
-    pub(crate) fn coverage(&self) -> String {
-        let Impact { searched, without_sbom, .. } = self.impact;
-        let unknown = match without_sbom {
-            0 => String::new(),
-            1 => "; 1 artifact has no SBOM, so its contents are unknown".to_owned(),
-            _ => format!(
-                "; {} artifacts have no SBOM, so their contents are unknown",
-                text::thousands(without_sbom)
-            ),
-        };
-        format!("searched {} as of {}{unknown}", text::count(searched, "SBOM"), self.proof)
+    if unreadable.len() > SHOWN_UNREADABLE {
+        let more = text::count(unreadable.len() - SHOWN_UNREADABLE, "more document");
+        output.warn(&format!("{more} could not be read; `quorate impact -o json` lists them"));
     }
-
-    pub(crate) fn warn(&self, output: Output) {
-        let unreadable = &self.impact.unreadable;
-        for it in unreadable.iter().take(SHOWN_UNREADABLE) {
-            let name = it.name.as_ref().unwrap_or(&it.digest);
-            output.warn(&text::line(&format!("{name} was not searched completely: {}", it.problem)));
-        }
-        if unreadable.len() > SHOWN_UNREADABLE {
-            let more = text::count(unreadable.len() - SHOWN_UNREADABLE, "more document");
-            output.warn(&format!("{more} could not be read; `quorate impact -o json` lists them"));
-        }
-        if self.impact.awaits_acceptance {
-            output.warn(AWAITS_ACCEPTANCE);
-        }
-        self.warnings.iter().for_each(|warning| output.warn(&text::line(warning)));
+    if report.impact.awaits_acceptance {
+        output.warn(AWAITS_ACCEPTANCE);
     }
+    report.warnings.iter().for_each(|warning| output.warn(&text::line(warning)));
 }
 
 /// One row for each affected component, with the status of the artifact. Several SBOMs of an artifact that agree share a row.

@@ -1,38 +1,11 @@
 //! Prints log entries and attestations.
 
-use quorate_sigstore::{Attestation, Format, LoggedEntry, Signer};
-use serde::Serialize;
+use quorate_sigstore::{AttestationReport, LoggedEntry, Signer};
 
 use super::table::Table;
 use super::time;
 
-#[derive(Debug, Serialize)]
-pub(crate) struct AttestationRow {
-    sha256: String,
-    format: Format,
-    predicate_type: String,
-    subjects: Vec<String>,
-    signers: Vec<Signer>,
-    log_entry: Option<String>,
-    signed_at: Option<String>,
-}
-
-impl From<&Attestation> for AttestationRow {
-    fn from(attestation: &Attestation) -> Self {
-        let statement = attestation.document.statement();
-        Self {
-            sha256: attestation.sha256.to_string(),
-            format: attestation.document.format(),
-            predicate_type: statement.predicate_type.clone(),
-            subjects: statement.subjects.iter().cloned().collect(),
-            signers: attestation.signers.clone(),
-            log_entry: attestation.log_entry.map(|index| index.to_string()),
-            signed_at: attestation.signed_at.map(time::rfc3339),
-        }
-    }
-}
-
-pub(crate) fn attestations(rows: &[AttestationRow]) -> String {
+pub(crate) fn attestations(rows: &[AttestationReport]) -> String {
     let mut table = Table::new(["ATTESTATION", "SIGNED BY", "LOG ENTRY", "DOCUMENT SHA-256"]);
     for row in rows {
         table.row([

@@ -66,23 +66,6 @@ impl Ledger {
         read().map_err(|error| Error::untrusted(&"the answer".into(), error))
     }
 
-    /// Reads the author of the transaction at a log index, and the authority of its puts that have no [mark](quorate_core::mark).
-    /// No values are read.
-    ///
-    /// # Errors
-    /// As [`Ledger::transaction`]; [`Error::Untrusted`] if the replica withholds the metadata.
-    pub async fn provenance(&self, index: LogIndex) -> Result<(Option<String>, Authority), Error> {
-        let (_, proven, _) = self.proven_transaction(&TransactionId::Index(index), false, None).await?;
-        // Verification has found both the transaction and its metadata.
-        let included = proven.transaction(index).ok();
-        included.and_then(|it| Some((verify::author_of(it), it.unmarked_authority()?))).ok_or_else(|| {
-            Error::untrusted(
-                &"the answer".into(),
-                Distrust::Missing { part: "the metadata of the transaction" },
-            )
-        })
-    }
-
     /// Verifies who signed the transaction at a log index; `None` if its request was not signed. Compare
     /// [`Signer::key_id`] with a key that you know: then no node has to be believed about the author.
     ///

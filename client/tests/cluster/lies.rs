@@ -281,21 +281,21 @@ async fn a_replica_cannot_withhold_or_change_the_stamp_of_a_transaction() {
     let index = LogIndex::new(cluster.put("x", "1"));
     let node = &cluster.nodes[0];
     let ledger = client(&[node]).ledger("default");
-    ledger.provenance(index).await.unwrap();
+    ledger.attributed_transaction(index, false, ReadOptions::new()).await.unwrap();
     let withheld = |response: &mut v1::GetTransactionResponse| {
         let transaction = response.transaction.as_mut().unwrap();
         transaction.meta.clear();
         transaction.meta_salt.clear();
     };
     node.alter(|alter| alter.transaction = Some(Arc::new(withheld)));
-    let what = distrust(ledger.provenance(index).await);
+    let what = distrust(ledger.attributed_transaction(index, false, ReadOptions::new()).await);
     assert!(matches!(what, Distrust::Missing { .. }), "{what}");
     let changed = |response: &mut v1::GetTransactionResponse| {
         let transaction = response.transaction.as_mut().unwrap();
         transaction.meta_salt = [&transaction.meta_salt[..11], b"qmrk\x02"].concat().into();
     };
     node.alter(|alter| alter.transaction = Some(Arc::new(changed)));
-    let what = distrust(ledger.provenance(index).await);
+    let what = distrust(ledger.attributed_transaction(index, false, ReadOptions::new()).await);
     assert!(matches!(what, Distrust::Answer(AnswerError::WrongMeta { .. })), "{what}");
 }
 

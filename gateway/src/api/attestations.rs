@@ -1,11 +1,11 @@
 //! Stores and lists in-toto attestations with the caller's own permissions. Trusted roots and times never come from the request.
 
 use axum::response::{IntoResponse as _, Response};
-use quorate_base::time::rfc3339;
 use quorate_client::{Error as ClientError, Hash, ReadOptions};
 use quorate_keys::registry::ATTESTATION;
 use quorate_sigstore::{
-    Attestation, Attestations, Error, ListedAttestation, Log, PublicKey, SignerRegistry, read_public_key,
+    Attestation, AttestationReport, Attestations, Error, ListedAttestation, Log, PublicKey, SignerRegistry,
+    read_public_key,
 };
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
@@ -56,23 +56,15 @@ impl Store {
     }
 
     fn row(&self, attestation: &Attestation) -> Json {
-        let signers = attestation.signers.iter().map(|signer| {
-            let mut signer = json!(signer);
-            if self.warning.is_some() {
-                signer["status"] = "unknown".into();
-            }
-            signer
-        });
-        let statement = attestation.document.statement();
-        json!({
-            "sha256": attestation.sha256.to_string(),
-            "format": attestation.document.format(),
-            "predicate_type": statement.predicate_type,
-            "subjects": statement.subjects,
-            "signers": signers.collect::<Json>(),
-            "log_entry": attestation.log_entry.map(|index| index.to_string()),
-            "signed_at": attestation.signed_at.map(rfc3339),
-        })
+        let mut row = json!(AttestationReport::from(attestation));
+        if self.warning.is_some() {
+            row["signers"]
+                .as_array_mut()
+                .into_iter()
+                .flatten()
+                .for_each(|signer| signer["status"] = "unknown".into());
+        }
+        row
     }
 
     /// Attributes a failed verification to the request, unless the cluster caused it.
@@ -108,12 +100,7 @@ pub(super) async fn store(call: Call) -> Result<Document, Problem> {
     let mut warnings = Vec::from_iter(store.warning.clone());
     for attestation in &verified {
         store.attestations.store(attestation).await?;
-        if attestation.is_entry_lost {
-            warnings.push(format!(
-                "the log entry of attestation {} was lost in a restore, so it is no approval; sign it again",
-                attestation.sha256
-            ));
-        }
+        warnings.extend(attestation.warning());
     }
     let rows: Json = verified.iter().map(|attestation| store.row(attestation)).collect();
     Ok(Document(json!({"attestations": rows, "warnings": warnings})))

@@ -49,7 +49,7 @@ async fn a_replayed_notarize_repeats_the_warning_about_a_range() {
     gateway.post("POST untrust", &json!({"artifacts": [{"id": "pkg:npm/demo@<2.0.0"}]})).await.json(200);
     let body = json!({"artifacts": [{"id": PACKAGE}]});
     let first = post(&gateway, "POST notarize", &body).await.json(200);
-    assert!(first["warnings"][0].as_str().unwrap().contains("still untrusted"));
+    assert!(first["warnings"][0].as_str().unwrap().contains("stays untrusted"));
     assert_replays(&cluster, "POST notarize", &body, &first).await;
 }
 

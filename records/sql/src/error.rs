@@ -90,6 +90,15 @@ pub enum Error {
     Modified(String),
 }
 
+impl From<quorate_notary::Error> for Error {
+    fn from(error: quorate_notary::Error) -> Self {
+        match error {
+            quorate_notary::Error::Client(error) => Self::Client(error),
+            other => Self::Settings(other.to_string()),
+        }
+    }
+}
+
 impl Error {
     /// Names the ledger in an error about its archive.
     pub(crate) fn in_ledger(self, ledger: &str) -> Self {

@@ -40,14 +40,18 @@ mod status;
 mod update;
 mod verify;
 mod where_used;
+pub mod withdrawal;
 
 pub use cell::Cell;
 pub use database::Server;
 pub use error::Error;
-pub use impact::{Affected, Cause, Exemption, Finding, Impact, ListedIn, Subject, SubjectError, Unreadable};
+pub use impact::{
+    Affected, Cause, Container, Exemption, Finding, Impact, ImpactReport, ListedIn, Pods, Subject,
+    SubjectError, Unreadable,
+};
 pub use mirror::{Mirror, Target};
 pub use snapshot::Snapshot;
 pub use source::{Coverage, Source};
 pub use update::Updated;
 pub use verify::Verified;
-pub use where_used::{PackageQuery, Usage, Uses};
+pub use where_used::{Usage, Uses};

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use futures::future::try_join_all;
 use quorate_client::{Bytes, LogIndex, Micros};
-use quorate_notary::{Artifact, Lookup};
+use quorate_notary::{Artifact, BatchLimit, Lookup};
 use quorate_sigstore::{Attestation, Attestations, Error as SigstoreError, SignerRegistry, Standing};
 use quorate_verdict::authorship::Author;
 use quorate_verdict::gate::{Attested, GatePolicy, Signature, Signer, Support};
@@ -18,10 +18,8 @@ use crate::error::Error;
 
 /// The statement that `cosign sign` signs for an image. Other attestations describe an artifact without approving it.
 const COSIGN_SIGNATURE: &str = "https://sigstore.dev/cosign/sign/v1";
-/// The most attestations that are read at once...
-const MAX_WAVE: usize = 64;
-/// ...and their total length, unless there is only one.
-const WAVE_BYTES: usize = 2 << 20;
+/// The attestations that are read at once.
+const WAVE: BatchLimit = BatchLimit { items: 64, bytes: 2 << 20 };
 /// A document is held as it was stored, as its payload, and as the message that is signed.
 const COPIES: usize = 3;
 
@@ -77,10 +75,11 @@ impl Signed<'_> {
         let mut pending: Vec<_> = candidates.iter().collect();
         let mut attested = Vec::new();
         // The newest usually meets the rule.
-        let mut limit = unmet.len();
+        let mut limit = BatchLimit { items: unmet.len(), ..WAVE };
         loop {
             pending.retain(|it| unmet.iter().any(|rule| is_of_type(&it.kind, &rule.predicate_type)));
-            let wave = next_wave(&mut pending, std::mem::replace(&mut limit, MAX_WAVE));
+            let count = std::mem::replace(&mut limit, WAVE).fitting(&pending, |it| it.size);
+            let wave: Vec<_> = pending.drain(..count).collect();
             if wave.is_empty() {
                 attested.reverse();
                 return Ok(attested);
@@ -118,11 +117,10 @@ impl Signed<'_> {
             }
         }
         // All are held together, because a copy of a signature can show that it is older.
-        let mut pending: Vec<_> = candidates.iter().filter(|it| it.kind == COSIGN_SIGNATURE).collect();
+        let pending: Vec<_> = candidates.iter().filter(|it| it.kind == COSIGN_SIGNATURE).collect();
         let _reserved = self.lookup.reserve(footprint(&pending)).await?;
         let mut verified = Vec::new();
-        while !pending.is_empty() {
-            let wave = next_wave(&mut pending, MAX_WAVE);
+        for wave in WAVE.split(pending, |it| it.size) {
             verified.extend(self.load(&wave).await?.into_iter().map(|(attestation, _)| attestation));
         }
         for attestation in &verified {
@@ -154,17 +152,6 @@ impl Signed<'_> {
         }
         Ok(try_join_all(loads).await?.into_iter().flatten().collect())
     }
-}
-
-/// Takes the first candidates.
-fn next_wave<'a, 'b>(pending: &mut Vec<&'a Candidate<'b>>, limit: usize) -> Vec<&'a Candidate<'b>> {
-    let mut bytes = 0_usize;
-    let fitting = pending.iter().take(limit).take_while(|it| {
-        bytes = bytes.saturating_add(it.size);
-        bytes <= WAVE_BYTES
-    });
-    let count = fitting.count().max(1).min(pending.len());
-    pending.drain(..count).collect()
 }
 
 fn footprint(candidates: &[&Candidate<'_>]) -> usize {

@@ -19,12 +19,14 @@
 //! | `repositories` | the packages of apt and yum repositories as a source; implies `images` |
 #![deny(missing_docs)]
 
+mod batch;
 mod error;
 mod notary;
 mod observer;
 pub mod report;
 mod source;
 
+pub use batch::BatchLimit;
 pub use error::{AdvisoryError, Error, GitError, ImageError, SourceError};
 pub use notary::{
     AdvisoryState, Authentication, Claim, Filter, Finding, ImportOptions, Imported, Inspection, ListedRecord,

@@ -15,14 +15,17 @@
 
 #![deny(missing_docs)]
 
+mod attached;
 mod attestation;
 mod authenticate;
+mod consequences;
 mod error;
 mod exposure;
 mod format;
 mod listing;
 mod log;
 mod rehash;
+mod report;
 mod signer;
 mod trust;
 
@@ -31,6 +34,7 @@ mod tests;
 
 pub use attestation::{Attestation, Attestations};
 pub use authenticate::{CheckedBundle, authenticate};
+pub use consequences::Consequences;
 pub use error::Error;
 pub use exposure::{Exposure, SignedArtifact};
 pub use format::bundle::Bundle;
@@ -50,6 +54,7 @@ pub use log::succession::ClosedLog;
 pub use log::verify::VerifiedBundle;
 pub use quorate_base::time::rfc3339;
 pub use quorate_signature::{PublicKey, SecretKey};
+pub use report::AttestationReport;
 pub use signer::credential::{Credential, SignerId, read_public_key};
 pub use signer::definition::RuleDefinition;
 pub use signer::registry::{Signers, Standing};

@@ -4,15 +4,13 @@ use std::collections::BTreeMap;
 
 use futures::future::try_join_all;
 use quorate_client::{Hash, LogIndex, Query, ReadOptions};
-use quorate_notary::{Lookup, Notary, StoredFile};
+use quorate_notary::{BatchLimit, Lookup, Notary, StoredFile};
 
 use crate::attestation::{Attestation, Attestations, GONE, prefix};
 use crate::error::Error;
 
-/// The most attestations that are read at once...
-const MAX_WAVE: usize = 16;
-/// ...and their total length, unless there is only one.
-const WAVE_BYTES: usize = 2 << 20;
+/// The attestations that are read at once.
+const WAVE: BatchLimit = BatchLimit { items: 16, bytes: 2 << 20 };
 /// The memory for one key of the index, including a caller's summary of it.
 const BYTES_PER_KEY: usize = 2 << 10;
 
@@ -77,16 +75,8 @@ impl Attestations {
         }
         let mut documents = Vec::from_iter(documents);
         documents.sort_by_key(|(_, listings)| listings[0].index);
-        let mut rest = documents.as_slice();
-        while !rest.is_empty() {
-            let mut bytes = 0;
-            let fitting = rest.iter().take(MAX_WAVE).take_while(|listed| {
-                bytes += size_of_document(listed);
-                bytes <= WAVE_BYTES
-            });
-            let wave;
-            (wave, rest) = rest.split_at(fitting.count().max(1));
-            self.load_wave(&memory, wave, &mut each).await?;
+        for wave in WAVE.split(documents, size_of_document) {
+            self.load_wave(&memory, &wave, &mut each).await?;
         }
         Ok(())
     }

@@ -3,11 +3,12 @@
 use std::path::PathBuf;
 
 use clap::builder::NonEmptyStringValueParser;
-use quorate_notary::{AdvisoryChange, ImportOptions};
-use quorate_osv::{Problems, Progress, Report, Selection};
+use quorate_notary::ImportOptions;
+use quorate_osv::{Progress, Report, Selection};
 use serde::Serialize;
 
-use crate::commands::untrust::require_ledger_of_records;
+use crate::commands::untrust::require_right_ledger;
+use crate::copy::LocalCopy;
 use crate::error::{CliError, Exit};
 use crate::output::text;
 use crate::session::Session;
@@ -68,68 +69,8 @@ pub(crate) struct Args {
 struct Document<'a> {
     ledger: &'a str,
     dry_run: bool,
-    selected: String,
-    unchanged: String,
-    skipped_vulnerabilities: String,
-    skipped_ecosystems: String,
-    transactions: String,
-    changes: Vec<Change<'a>>,
-    missing: &'a [String],
-    problem_count: String,
-    problems: Vec<Problem<'a>>,
-    warning_count: String,
-    warnings: Vec<Problem<'a>>,
-}
-
-#[derive(Debug, Serialize)]
-struct Change<'a> {
-    advisory: &'a str,
-    change: &'static str,
-}
-
-#[derive(Debug, Serialize)]
-struct Problem<'a> {
-    source: Option<&'a str>,
-    advisory: Option<&'a str>,
-    message: &'a str,
-}
-
-impl<'a> Document<'a> {
-    fn new(ledger: &'a str, dry_run: bool, report: &'a Report) -> Self {
-        let problems = |problems: &'a Problems| {
-            let problems = problems.first.iter();
-            problems
-                .map(|it| Problem {
-                    source: it.source.as_deref(),
-                    advisory: it.advisory.as_deref(),
-                    message: &it.message,
-                })
-                .collect()
-        };
-        Self {
-            ledger,
-            dry_run,
-            selected: report.selected.to_string(),
-            unchanged: (report.selected - report.changes.len()).to_string(),
-            skipped_vulnerabilities: report.skipped_vulnerabilities.to_string(),
-            skipped_ecosystems: report.skipped_ecosystems.to_string(),
-            transactions: report.transactions.to_string(),
-            changes: report
-                .changes
-                .iter()
-                .map(|(advisory, change)| Change { advisory, change: word(change) })
-                .collect(),
-            missing: &report.missing,
-            problem_count: report.problems.count.to_string(),
-            problems: problems(&report.problems),
-            warning_count: report.warnings.count.to_string(),
-            warnings: problems(&report.warnings),
-        }
-    }
-
-    fn count(&self, change: &str) -> usize {
-        self.changes.iter().filter(|it| it.change == change).count()
-    }
+    #[serde(flatten)]
+    report: &'a Report,
 }
 
 fn parse_ecosystem(name: &str) -> Result<String, String> {
@@ -140,7 +81,8 @@ pub(super) async fn run(session: &Session, args: &Args) -> Result<Exit, CliError
     for path in args.paths.iter().filter(|path| *path != "-") {
         path.metadata().map_err(CliError::io("read", path))?;
     }
-    let choice = require_ledger_of_records(session).await?;
+    let to = LocalCopy::default().destination(session);
+    let conclusion = require_right_ledger(session, to.check_records()).await?;
     let selection = Selection { ids: args.id.clone(), ecosystems: args.ecosystem.clone() };
     let options = ImportOptions { dry_run: args.dry_run, retrust: args.retrust };
     let spinner = session.output.spinner();
@@ -155,17 +97,17 @@ pub(super) async fn run(session: &Session, args: &Args) -> Result<Exit, CliError
     let report = quorate_osv::import(&session.notary(), &args.paths, &selection, options, show).await;
     spinner.finish_and_clear();
     let report = report?;
-    let document = Document::new(&session.ledger_name, args.dry_run, &report);
-    warn(session, args, &report, &document);
-    session.output.result("advisory_import", &document, |document| summary(document, &report))?;
+    let document = Document { ledger: &session.ledger_name, dry_run: args.dry_run, report: &report };
+    warn(session, args, &report);
+    session.output.result("advisory_import", &document, summary)?;
     Ok(match (report.problems.count, report.missing.len()) {
-        (0, 0) => choice.conclude()?,
+        (0, 0) => conclusion?,
         (0, _) => Exit::NotFound,
         _ => Exit::Error,
     })
 }
 
-fn warn(session: &Session, args: &Args, report: &Report, document: &Document<'_>) {
+fn warn(session: &Session, args: &Args, report: &Report) {
     let output = session.output;
     for (problems, what) in [(&report.warnings, "more warning"), (&report.problems, "more problem")] {
         problems.first.iter().take(LISTED).for_each(|problem| output.warn(&text::line(&problem.to_string())));
@@ -190,8 +132,8 @@ fn warn(session: &Session, args: &Args, report: &Report, document: &Document<'_>
         ),
         ("needs_retrust", "this ledger requires --retrust to lift them"),
     ] {
-        if document.count(change) > 0 {
-            let count = advisories(document.count(change));
+        if report.count(change) > 0 {
+            let count = advisories(report.count(change));
             output.warn(&format!(
                 "the feed has narrowed or withdrawn {count}, whose old ranges stay in force: {advice}"
             ));
@@ -199,16 +141,17 @@ fn warn(session: &Session, args: &Args, report: &Report, document: &Document<'_>
     }
 }
 
-fn summary(document: &Document<'_>, report: &Report) -> String {
+fn summary(document: &Document<'_>) -> String {
+    let report = document.report;
     let mut lines = Vec::new();
     let mut counts = Vec::new();
     for (change, phrase) in CHANGES {
-        let count = document.count(change);
-        let listed = document.changes.iter().filter(|it| it.change == change && count <= LISTED);
-        lines.extend(listed.map(|it| format!("{}: {phrase}", text::line(it.advisory))));
+        let count = report.count(change);
+        let listed = report.changes.iter().filter(|(_, it)| it.word() == change && count <= LISTED);
+        lines.extend(listed.map(|(id, _)| format!("{}: {phrase}", text::line(id))));
         counts.extend((count > 0).then(|| format!("{} {phrase}", text::thousands(count))));
     }
-    let unchanged = report.selected - report.changes.len();
+    let unchanged = report.unchanged();
     counts.extend((unchanged > 0).then(|| format!("{} unchanged", text::thousands(unchanged))));
     let counts = if counts.is_empty() { String::new() } else { format!(" ({})", counts.join(", ")) };
     let (subject, ledger) = (advisories(report.selected), document.ledger);
@@ -244,22 +187,10 @@ fn plural(count: usize, one: &str, many: &str) -> String {
     format!("{} {}", text::thousands(count), if count == 1 { one } else { many })
 }
 
-const fn word(change: &AdvisoryChange) -> &'static str {
-    match change {
-        AdvisoryChange::Added => "added",
-        AdvisoryChange::Modified => "modified",
-        AdvisoryChange::Withdrawn => "withdrawn",
-        AdvisoryChange::Noted => "noted",
-        AdvisoryChange::Older => "older",
-        AdvisoryChange::WithdrawnByHand => "withdrawn_by_hand",
-        AdvisoryChange::LiftDenied => "lift_denied",
-        AdvisoryChange::NeedsRetrust => "needs_retrust",
-        AdvisoryChange::Invalid(_) => "invalid",
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use quorate_notary::AdvisoryChange;
+
     use super::*;
     use crate::output::golden::{compact, some};
 
@@ -276,7 +207,7 @@ mod tests {
             advisory: None,
             message: "m".into(),
         }]);
-        let document = Document::new("default", false, &report);
+        let document = Document { ledger: "default", dry_run: false, report: &report };
         let expected = concat!(
             r#"{"schema": 1,"kind": "advisory_import","ledger": "default","dry_run": false,"selected": "3","unchanged": "1","#,
             r#""skipped_vulnerabilities": "2","skipped_ecosystems": "0","transactions": "1","changes": [{"advisory": "MAL-1","#,
@@ -284,7 +215,7 @@ mod tests {
             r#""problems": [{"source": "a.json","advisory": null,"message": "m"}],"warning_count": "0","warnings": []}"#
         );
         assert_eq!(compact("advisory_import", &document), expected);
-        let text = summary(&document, &report);
+        let text = summary(&document);
         assert!(
             text.contains(
                 "imported 3 advisories into the ledger default (1 added, 1 not lifted, 1 unchanged)"

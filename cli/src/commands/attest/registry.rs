@@ -1,11 +1,7 @@
-//! Selects the attachments of an image that may be stored.
-//!
-//! Contract: permission to push to a repository must not become permission to write to the ledger. So a document is selected only
-//! if a registered signer or a given key signed it, and if its signed subject is a manifest of the image.
+//! Collects the attachments of an image that may be stored, and reports the others.
 
-use quorate_client::Hash;
 use quorate_notary::{Attachment, RegistryImage};
-use quorate_sigstore::{Attestation, Attestations, Document, Error, PublicKey, Signer, Standing};
+use quorate_sigstore::{Attestation, Attestations, Document, Error, PublicKey};
 use serde::Serialize;
 
 use crate::attached;
@@ -40,17 +36,20 @@ impl Selection {
         let found = attached::fetch(session, image).await?;
         let mut skipped: Vec<_> = found.unread.into_iter().map(|it| (it.origin, it.reason)).collect();
         let mut has_any = false;
-        for attachment in found.documents {
-            match select(store, &attachment, &found.subjects, keys).await? {
+        for Attachment { origin, media_type, bytes, annotations, .. } in found.documents {
+            let document = Document::from_layer(&media_type, &bytes, &annotations);
+            match async { store.verify_attached(document?, &found.subjects, keys).await }.await {
                 Ok(attestation) => {
                     has_any = true;
                     if self.attestations.iter().all(|it| it.sha256 != attestation.sha256) {
                         self.attestations.push(attestation);
                     }
                 }
-                Err(reason) => {
-                    attached::warn_skipped(session, image, &attachment.origin, &reason);
-                    skipped.push((attachment.origin, reason));
+                // Only a failure of the cluster stops the others.
+                Err(Error::Client(error)) => return Err(error.into()),
+                Err(error) => {
+                    attached::warn_skipped(session, image, &origin, &error.to_string());
+                    skipped.push((origin, error.to_string()));
                 }
             }
         }
@@ -62,45 +61,6 @@ impl Selection {
         self.skipped.extend(skipped.into_iter().map(describe));
         Ok(())
     }
-}
-
-/// The inner error says why the attachment is not stored. Only a failure of the cluster stops the others.
-async fn select(
-    store: &Attestations,
-    attachment: &Attachment,
-    subjects: &[Hash],
-    keys: &[PublicKey],
-) -> Result<Result<Attestation, String>, CliError> {
-    let document = match Document::from_layer(
-        &attachment.media_type,
-        &attachment.bytes,
-        &attachment.annotations,
-    ) {
-        Ok(Some(document)) => document,
-        Ok(None) => {
-            let reason = "it is a signature without a statement; `quorate authenticate --bundle registry://IMAGE` checks it";
-            return Ok(Err(reason.to_owned()));
-        }
-        Err(error) => return Ok(Err(error.to_string())),
-    };
-    if !subjects.iter().any(|digest| document.statement().subjects.contains(&digest.to_string())) {
-        return Ok(Err("its statement is about another artifact".to_owned()));
-    }
-    let attestation = match store.verify(document, keys).await {
-        Ok(attestation) => attestation,
-        Err(Error::Client(error)) => return Err(error.into()),
-        Err(error) => return Ok(Err(error.to_string())),
-    };
-    let is_accepted = |signer: &Signer| match signer.standing {
-        Standing::Registered(_) => true,
-        Standing::Unregistered(_) => keys.iter().any(|key| key.der() == signer.credential.key().der()),
-        Standing::Untrusted(_) => false,
-    };
-    Ok(match attestation.signers.as_slice() {
-        [] => Err("it is not signed".to_owned()),
-        signers if signers.iter().any(is_accepted) => Ok(attestation),
-        [signer, ..] => Err(format!("it is signed by {signer}")),
-    })
 }
 
 fn nothing_to_store(image: &RegistryImage, is_incomplete: bool, has_no_attachments: bool) -> CliError {

@@ -1,18 +1,15 @@
 //! Asks an admission gateway which running Pods have an affected image.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate_client::files::{read_list, read_text};
-use quorate_mirror::Subject;
-use quorate_notary::Identity;
+use quorate_mirror::{ImpactReport, Pods, Subject};
 use reqwest::header::{HeaderMap, HeaderValue};
 use reqwest::{Certificate, Client, StatusCode, Url, redirect};
 
 use crate::error::CliError;
-use crate::output::impact::{Container, Document, Pods};
 
 const PATH: &str = "admission/pods.json";
 const MAX_LISTING_BYTES: usize = 256 << 20;
@@ -87,40 +84,14 @@ fn token_header(path: &Path, url: &Url) -> Result<HeaderMap, CliError> {
 impl Connection {
     pub(super) async fn add_pods(
         &self,
-        document: &mut Document,
+        report: &mut ImpactReport,
         subjects: &[Subject],
     ) -> Result<(), CliError> {
-        let mut pods = self.listing().await.map_err(|problem| {
+        let pods = self.listing().await.map_err(|problem| {
             let next = "check --admission; docs/admission.md shows how to reach a gateway in a cluster";
             CliError::failed(format!("the running Pods are not listed: {problem}"), next)
         })?;
-        let mut by_digest = BTreeMap::<&str, Vec<&String>>::new();
-        for artifact in &document.impact.artifacts {
-            for digest in artifact.other_digests.iter().chain([&artifact.digest]) {
-                by_digest.entry(digest).or_default().push(&artifact.digest);
-            }
-        }
-        // An image that was never notarized is not among the artifacts, but can be untrusted and running.
-        let is_subject = |hex: &str| {
-            Identity::parse(&format!("hash:{hex}"))
-                .is_some_and(|it| subjects.contains(&Subject::Identity(it)))
-        };
-        pods.containers.retain_mut(|container| {
-            let affected = digests(container).filter_map(|digest| by_digest.get(digest)).flatten();
-            container.artifacts =
-                affected.collect::<BTreeSet<_>>().into_iter().map(|it| (*it).clone()).collect();
-            let is_withdrawn =
-                container.refusals.iter().any(|it| matches!(&*it.verdict, "untrusted" | "unsupported"));
-            !container.artifacts.is_empty()
-                || digests(container).any(is_subject)
-                || (subjects.is_empty() && is_withdrawn)
-        });
-        if pods.checked_at.is_none() {
-            document.warnings.push(
-                "the admission gateway has not completed a check yet, so Pods may be missing".to_owned(),
-            );
-        }
-        document.pods = Some(pods);
+        report.add_pods(pods, subjects);
         Ok(())
     }
 
@@ -135,9 +106,4 @@ impl Connection {
         let listing = body.and_then(|body| serde_json::from_slice(&body).ok());
         listing.ok_or_else(|| "the response is not the listing of an admission gateway".to_owned())
     }
-}
-
-fn digests(container: &Container) -> impl Iterator<Item = &str> {
-    let pinned = container.image.rsplit_once("sha256:").map(|(_, hex)| hex);
-    container.digests.iter().map(String::as_str).chain(pinned)
 }

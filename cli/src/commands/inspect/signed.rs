@@ -6,19 +6,21 @@ use std::path::Path;
 use quorate_client::Micros;
 use quorate_client::files::{create_directory, write_atomically};
 use quorate_notary::Inspection;
-use quorate_sigstore::{Attestations, Error, ListedAttestation, LoggedEntry, Search, SignerRegistry};
+use quorate_sigstore::{
+    AttestationReport, Attestations, Error, ListedAttestation, LoggedEntry, Search, SignerRegistry,
+};
 use serde::Serialize;
 
 use crate::args::LogArgs;
 use crate::error::CliError;
-use crate::output::sigstore::{self, AttestationRow};
+use crate::output::sigstore;
 use crate::output::text;
 use crate::session::Session;
 
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Signed {
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    attestations: Vec<AttestationRow>,
+    attestations: Vec<AttestationReport>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     signatures: Vec<LoggedEntry>,
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -7,11 +7,10 @@ use quorate_sigstore::{
     Error, RootId, RootSummary, Rule, RuleDefinition, SignerRegistry, Signers, Standing, TrustedRoot,
     read_public_key,
 };
-use serde_json::json;
 
 use crate::args::{LogArgs, SignerArgs, read_file};
 use crate::error::{CliError, Exit};
-use crate::output::{Output, Table, time};
+use crate::output::{Output, Table};
 use crate::session::Session;
 
 /// Register a key or certificate identities, for the log or for bundles of another Sigstore instance
@@ -236,15 +235,7 @@ pub(super) fn show(signers: &Signers, output: Output) -> Result<Exit, CliError> 
     if signers.rules().is_empty() {
         output.hint("no signer is registered, so the log accepts nothing; `quorate sigstore allow` adds one");
     }
-    let registered: Vec<_> = signers
-        .registrations()
-        .map(|(name, rule)| json!({"name": name, "signer": rule.to_string(), "root": rule.root()}))
-        .collect();
-    let untrusted: Vec<_> =
-        signers.untrusted().map(|(id, since)| json!({"signer": id, "since": time::rfc3339(since)})).collect();
-    let roots = signers.roots();
-    let document = json!({"registered": registered, "untrusted": untrusted, "roots": roots});
-    output.result("sigstore_signers", &document, |_| describe(signers, &roots))
+    output.result("sigstore_signers", &signers.report(), |_| describe(signers, &signers.roots()))
 }
 
 fn describe(signers: &Signers, roots: &[RootSummary]) -> String {

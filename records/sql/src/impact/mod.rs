@@ -8,9 +8,12 @@
 //! 3. The rule finds the documents of each artifact.
 //! 4. It examines the affected artifacts, with each SBOM reduced to the components that [can change the result](nesting).
 
+mod document;
 mod examiner;
 mod findings;
+mod near;
 mod nesting;
+mod pods;
 mod reader;
 mod report;
 mod search;
@@ -18,6 +21,8 @@ mod status;
 mod subject;
 mod survey;
 
+pub use document::ImpactReport;
 pub(crate) use findings::is_package;
+pub use pods::{Container, Pods};
 pub use report::{Affected, Cause, Exemption, Finding, Impact, ListedIn, Unreadable};
 pub use subject::{Subject, SubjectError};

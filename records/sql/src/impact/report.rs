@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_client::report::as_string;
+use quorate_core::report::text;
 use quorate_notary::rule::Concern;
 use serde::Serialize;
 
@@ -17,10 +17,10 @@ pub struct Impact {
     /// The documents that could not be searched. They may list a subject, and gates refuse their artifacts.
     pub unreadable: Vec<Unreadable>,
     /// The number of SBOMs that were searched.
-    #[serde(serialize_with = "as_string")]
+    #[serde(serialize_with = "text")]
     pub searched: usize,
     /// The number of notarized artifacts that have no SBOM, other than packages. Nothing is known about what they contain.
-    #[serde(serialize_with = "as_string")]
+    #[serde(serialize_with = "text")]
     pub without_sbom: usize,
     /// Whether the cluster was restored and no administrator has accepted that. Every artifact is then refused, listed or not.
     pub awaits_acceptance: bool,
@@ -90,7 +90,7 @@ pub struct ListedIn {
     /// An attestation names an image by its manifest or index.
     pub subject: String,
     /// The transaction that linked the document to that digest.
-    #[serde(serialize_with = "as_string")]
+    #[serde(serialize_with = "text")]
     pub index: u64,
 }
 
@@ -121,7 +121,7 @@ pub struct Exemption {
     /// The reason that its author gave.
     pub reason: String,
     /// The transaction that recorded it.
-    #[serde(serialize_with = "as_string")]
+    #[serde(serialize_with = "text")]
     pub index: u64,
 }
 

@@ -28,10 +28,7 @@ impl Snapshot {
     /// # Errors
     /// [`Error`] if the database fails, or if the cluster does not prove whether it was restored.
     pub async fn impact(&mut self, subjects: &[Subject]) -> Result<Impact, Error> {
-        let is_restore_pending = awaits_acceptance(&self.client).await.map_err(|error| match error {
-            quorate_notary::Error::Client(error) => Error::Client(error),
-            other => Error::Settings(other.to_string()),
-        })?;
+        let is_restore_pending = awaits_acceptance(&self.client).await?;
         Box::pin(self.search(&Selection::new(subjects), DefaultGate::new(is_restore_pending))).await
     }
 

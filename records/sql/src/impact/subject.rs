@@ -62,6 +62,28 @@ impl Subject {
         subject.ok_or_else(|| SubjectError::Invalid(text.to_owned()))
     }
 
+    /// Reads `pkg:…`, `hash:HEX`, `sha256:HEX`, `NAME` or `NAME@VERSION`. Returns `None` for an invalid URL or digest, and for a
+    /// name with a range, which has no order without an ecosystem.
+    pub fn parse_package(text: &str) -> Result<Option<Self>, RangeError> {
+        let text = text.trim();
+        Ok(match text.split_once(':') {
+            Some((scheme, _)) if scheme.eq_ignore_ascii_case("pkg") => Package::parse_with_range(text)?
+                .map(|it| it.range().ok().flatten().map_or(Self::Package(it), Self::Range)),
+            Some(("hash" | "sha256", hex)) => Hash::from_hex(&hex.to_ascii_lowercase())
+                .ok()
+                .map(|digest| Self::Identity(Identity::Digest(digest))),
+            _ => Self::parse_name(text),
+        })
+    }
+
+    fn parse_name(text: &str) -> Option<Self> {
+        // A leading @ begins a scope of npm.
+        let (path, version) = text.rsplit_once('@').filter(|(path, _)| !path.is_empty()).unzip();
+        let name = path.unwrap_or(text).rsplit(['/', ':']).next().filter(|name| !name.is_empty())?;
+        let has_range = version.is_some_and(|version| Package::generic(name, version).range() != Ok(None));
+        (!has_range).then(|| Self::Name { name: name.to_owned(), version: version.map(str::to_owned) })
+    }
+
     /// The package that it names, if any. That of a range has no version.
     #[must_use]
     pub fn package(&self) -> Option<&Package> {
@@ -202,5 +224,25 @@ impl<'a> Selection<'a> {
         }
         let (doubt, identity) = found.into_iter().min_by_key(|(doubt, _)| *doubt)?;
         Some(Match { identity, doubt, subjects })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_is_read_without_its_namespace() {
+        for (text, name, version) in [
+            ("org.apache.logging.log4j:log4j-core@2.14.1", "log4j-core", Some("2.14.1")),
+            ("@angular/core", "core", None),
+            ("@angular/core@1:2", "core", Some("1:2")),
+        ] {
+            let expected = Subject::Name { name: name.into(), version: version.map(Into::into) };
+            assert_eq!(Subject::parse_package(text).unwrap(), Some(expected));
+        }
+        for invalid in ["", "pkg:npm", "hash:12", "lodash@<4.17.21", "lodash@*", "pkg:npm/a@<x"] {
+            assert_eq!(Subject::parse_package(invalid).ok().flatten(), None);
+        }
     }
 }

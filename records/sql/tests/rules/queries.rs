@@ -3,7 +3,7 @@
 use std::fs;
 
 use quorate_client::{Revision, Transaction};
-use quorate_mirror::{Cell, Error, PackageQuery, Snapshot};
+use quorate_mirror::{Cell, Error, Snapshot, Subject};
 
 use crate::sample::{SECRET, Sample, cases};
 
@@ -68,8 +68,8 @@ async fn a_package_is_found_in_any_spelling_until_its_sbom_is_erased() {
     let sample = Sample::empty().await;
     sample.notarize_with_sbom().await;
     let search = async |package| {
-        let query = PackageQuery::parse(package).unwrap();
-        sample.snapshot("copy.db").await.where_used(&query).await.unwrap()
+        let query = Subject::parse_package(package).unwrap().unwrap();
+        sample.snapshot("copy.db").await.where_used(query).await.unwrap()
     };
     for (package, found) in [
         ("pkg:PyPI/Six@1.16.0", 1),

@@ -6,7 +6,7 @@ use quorate_base::time::clock;
 use quorate_client::{Micros, Transaction};
 use quorate_core::hash::sha256;
 use quorate_core::system::access::Role;
-use quorate_mirror::{Cell, PackageQuery, Usage};
+use quorate_mirror::{Cell, Subject, Usage};
 use quorate_notary::rule::MAX_DEPTH;
 use quorate_notary::{Artifact, Claim, Record, Status};
 use rusqlite::Connection;
@@ -31,12 +31,12 @@ fn record(artifact: &Artifact, status: Status) -> Transaction {
 impl Sample {
     /// Describes each use as `NAME STATUS PATH`.
     async fn uses(&self, package: &str) -> Vec<String> {
-        let query = PackageQuery::parse(package).unwrap();
+        let query = Subject::parse_package(package).unwrap().unwrap();
         let describe = |it: Usage| {
             let path = [it.path, vec![it.component]].concat().join(" > ");
             format!("{} {} {path}", file_name(&it.name.unwrap()), it.status)
         };
-        let uses = self.artifacts().await.where_used(&query).await.unwrap();
+        let uses = self.artifacts().await.where_used(query).await.unwrap();
         uses.found.into_iter().map(describe).collect()
     }
 

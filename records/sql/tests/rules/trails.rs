@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::TryStreamExt as _;
 use quorate_client::{LogIndex, PutOptions, Revision, Transaction};
 use quorate_core::entry::Operation;
-use quorate_mirror::{Cell, Error, PackageQuery, Snapshot, Source, Verified};
+use quorate_mirror::{Cell, Error, Snapshot, Source, Subject, Verified};
 use quorate_trail::{EventRef, Trail, complete_rotations};
 use rusqlite::Connection;
 
@@ -192,7 +192,11 @@ async fn an_erasure_in_a_rotated_ledger_leaves_nothing_in_a_copy() {
             assert!(!holds(file, text) && !holds(&format!("{file}-wal"), text), "{file} has {text}");
         }
     }
-    let uses =
-        sample.snapshot("copy.db").await.where_used(&PackageQuery::parse("six").unwrap()).await.unwrap();
+    let uses = sample
+        .snapshot("copy.db")
+        .await
+        .where_used(Subject::parse_package("six").unwrap().unwrap())
+        .await
+        .unwrap();
     assert_eq!((uses.found.len(), uses.unreadable.len()), (0, 1));
 }

@@ -2,7 +2,11 @@
 
 use std::fmt;
 
+use quorate_core::report::Text;
 use quorate_notary::AdvisoryChange;
+use serde::ser::SerializeMap as _;
+use serde::{Serialize, Serializer};
+use serde_json::json;
 
 /// The most problems, and the most warnings, that a report keeps.
 const MAX_KEPT: usize = 1_000;
@@ -28,6 +32,39 @@ pub struct Report {
     pub warnings: Problems,
 }
 
+impl Report {
+    /// The number of advisories that the ledger already had.
+    pub const fn unchanged(&self) -> usize {
+        self.selected - self.changes.len()
+    }
+
+    /// The number of advisories whose change has this [word](AdvisoryChange::word).
+    pub fn count(&self, change: &str) -> usize {
+        self.changes.iter().filter(|(_, it)| it.word() == change).count()
+    }
+}
+
+/// As in the document `advisory_import`.
+impl Serialize for Report {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let changes =
+            self.changes.iter().map(|(id, change)| json!({"advisory": id, "change": change.word()}));
+        let mut map = serializer.serialize_map(None)?;
+        map.serialize_entry("selected", &Text(self.selected))?;
+        map.serialize_entry("unchanged", &Text(self.unchanged()))?;
+        map.serialize_entry("skipped_vulnerabilities", &Text(self.skipped_vulnerabilities))?;
+        map.serialize_entry("skipped_ecosystems", &Text(self.skipped_ecosystems))?;
+        map.serialize_entry("transactions", &Text(self.transactions))?;
+        map.serialize_entry("changes", &Vec::from_iter(changes))?;
+        map.serialize_entry("missing", &self.missing)?;
+        map.serialize_entry("problem_count", &Text(self.problems.count))?;
+        map.serialize_entry("problems", &self.problems.first)?;
+        map.serialize_entry("warning_count", &Text(self.warnings.count))?;
+        map.serialize_entry("warnings", &self.warnings.first)?;
+        map.end()
+    }
+}
+
 /// The first thousand problems of a kind, and their total number.
 #[derive(Debug, Default)]
 pub struct Problems {
@@ -49,7 +86,7 @@ impl Extend<Problem> for Problems {
 }
 
 /// Something about one file or record that the user must know. Its text comes from the input, and is not escaped.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Problem {
     /// The file, and the line on which the record starts unless that is the first. It is `None` if the ledger refused the record.
     pub source: Option<String>,

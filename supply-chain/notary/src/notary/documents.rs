@@ -15,13 +15,12 @@ use tokio::sync::Semaphore;
 use super::current::footprint;
 use super::handle::{IN_FLIGHT, Notary};
 use super::memo::{self, Memo, Remembered};
+use crate::batch::BatchLimit;
 use crate::error::Error;
 use crate::source::blocking;
 
-/// The parts of one call have at most this many bytes...
-const BYTES_PER_CALL: usize = 3 * StoredFile::PART_SIZE;
-/// ...and are at most this many.
-const PARTS_PER_CALL: usize = 100;
+/// The parts that one call reads.
+const CALL: BatchLimit = BatchLimit { items: 100, bytes: 3 * StoredFile::PART_SIZE };
 /// A document can take a hundred times its length while it is parsed. A longer one than this is parsed alone in the process.
 const PARSED_AT_ONCE: u32 = 512 << 10;
 
@@ -63,7 +62,7 @@ impl Documents {
         let (unread, repetitions) = self.select(facts, &statements, &memos);
         let read = async {
             let (small, large): (Vec<_>, Vec<_>) =
-                batches(unread, |file| file.size).into_iter().partition(|it| it[0].size <= BYTES_PER_CALL);
+                CALL.split(unread, |file| file.size).into_iter().partition(|it| it[0].size <= CALL.bytes);
             let [small, large] = [small, large]
                 .map(|batches| Vec::from_iter(batches.into_iter().map(|it| notary.read_files(it))));
             let small = futures::stream::iter(small).buffered(IN_FLIGHT);
@@ -150,7 +149,7 @@ impl Notary {
             let keys: BTreeSet<_> = parts.iter().map(|(_, key, _)| key.clone()).collect();
             Ok::<_, Error>((parts, self.get(&Vec::from_iter(keys)).await?.1))
         };
-        let calls: Vec<_> = batches(parts.collect(), |(.., size)| *size).into_iter().map(read).collect();
+        let calls: Vec<_> = CALL.split(parts.collect(), |(.., size)| *size).into_iter().map(read).collect();
         let mut calls = futures::stream::iter(calls).buffered(IN_FLIGHT);
         let mut ended = BTreeSet::new();
         let mut excess = 0;
@@ -211,25 +210,8 @@ impl Notary {
             }
         };
         // A replica reads each value to see whether it is erased, so the calls are sized by that work.
-        let calls = batches(repetitions.iter().collect(), |it| it.file.size / 16);
+        let calls = CALL.split(repetitions.iter().collect(), |it| it.file.size / 16);
         let calls: Vec<_> = calls.into_iter().map(read).collect();
         futures::stream::iter(calls).buffered(4 * IN_FLIGHT).try_concat().await
     }
-}
-
-/// Groups items in order, so that each group fits into a call or has only one item.
-fn batches<T>(items: Vec<T>, bytes_of: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
-    let mut batches: Vec<Vec<T>> = Vec::new();
-    let mut bytes = 0;
-    for item in items {
-        bytes += bytes_of(&item);
-        match batches.last_mut().filter(|batch| bytes <= BYTES_PER_CALL && batch.len() < PARTS_PER_CALL) {
-            Some(batch) => batch.push(item),
-            None => {
-                bytes = bytes_of(&item);
-                batches.push(vec![item]);
-            }
-        }
-    }
-    batches
 }

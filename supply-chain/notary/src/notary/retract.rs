@@ -7,12 +7,14 @@ use std::collections::BTreeSet;
 
 use futures::TryStreamExt as _;
 use quorate_client::{LogIndex, LogRecord, Micros, Precondition, PutOptions, Transaction, TransactionRecord};
+use quorate_core::report::text;
 use quorate_keys::registry::{
     ADVISORY, ATTESTATION, ATTESTATION_DOCUMENT, EXCEPTION, EXPLICIT_RETRUST, RANGE, RETRACTION_REASON,
     RETRACTIONS, SBOM, SEAL, SELECTION,
 };
 use quorate_verdict::rule::{Content, Origin, Repair, Restore, Retraction, Retractions, Slot, Write};
 use quorate_verdict::{Artifact, Record};
+use serde::Serialize;
 
 use super::allowance::Parts;
 use super::handle::Notary;
@@ -53,18 +55,23 @@ pub struct RetractionPlan {
 }
 
 /// How much a retraction removes.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct RetractedCounts {
     /// Whole transactions.
+    #[serde(serialize_with = "text")]
     pub transactions: usize,
     /// Trusted records, each of which is an approval, with the SBOMs and aliases that they name.
+    #[serde(serialize_with = "text")]
     pub approvals: usize,
     /// Records that are untrusted or unsupported, and writes of version ranges.
+    #[serde(serialize_with = "text")]
     pub withdrawals: usize,
     /// Attestations, and SBOMs that are retracted one by one.
+    #[serde(serialize_with = "text")]
     pub documents: usize,
     /// Other writes that verdicts depend on, such as alias entries, deletions and retractions.
+    #[serde(serialize_with = "text")]
     pub other_writes: usize,
 }
 
@@ -76,6 +83,20 @@ pub struct Retracted {
     pub index: Option<LogIndex>,
     /// The number of writes that brought current values in line with the retractions.
     pub repairs: usize,
+}
+
+impl RetractedCounts {
+    /// What several plans remove together.
+    pub fn total(plans: &[RetractionPlan]) -> Self {
+        let sum = |count: fn(&Self) -> usize| plans.iter().map(|plan| count(&plan.removed)).sum();
+        Self {
+            transactions: sum(|it| it.transactions),
+            approvals: sum(|it| it.approvals),
+            withdrawals: sum(|it| it.withdrawals),
+            documents: sum(|it| it.documents),
+            other_writes: sum(|it| it.other_writes),
+        }
+    }
 }
 
 impl RetractionPlan {
@@ -117,6 +138,45 @@ impl RetractionPlan {
 }
 
 impl Notary {
+    /// Finds the documents with these `digests`, or the `erased` values, among the artifacts that `name` stands for.
+    ///
+    /// The platforms of an image are separate artifacts. They share some documents, and a document may belong to only one.
+    pub async fn find_retractable(
+        &self,
+        name: &str,
+        artifacts: &[Artifact],
+        digests: &[String],
+        erased: bool,
+    ) -> Result<Vec<Retractable>, Error> {
+        let mut selected = Vec::new();
+        let mut seen = BTreeSet::new();
+        let mut missing: BTreeSet<_> = digests.iter().collect();
+        let stated = self.stated_documents(artifacts).await?;
+        for (artifact, documents) in artifacts.iter().zip(stated) {
+            let mut own = Vec::new();
+            let mut has_erased = false;
+            for document in documents.iter().filter(|document| seen.insert(document.fact())) {
+                match &document.origin {
+                    Origin::Attached(sha256) | Origin::Attested(sha256) if digests.contains(sha256) => {
+                        missing.remove(sha256);
+                        own.push(sha256.clone());
+                    }
+                    Origin::Attached(_) | Origin::Attested(_) => {}
+                    Origin::Erased => has_erased = true,
+                }
+            }
+            if erased && has_erased {
+                selected.push(Retractable::Erased(artifact.clone()));
+            } else if !own.is_empty() {
+                selected.push(Retractable::Documents(artifact.clone(), own));
+            }
+        }
+        if let Some(sha256) = missing.pop_first() {
+            return Err(Error::NoSuchDocument { name: name.to_owned(), sha256: sha256.clone() });
+        }
+        Ok(selected)
+    }
+
     /// Finds out what a retraction would remove. It writes nothing.
     pub async fn plan_retraction(&self, what: &Retractable) -> Result<RetractionPlan, Error> {
         match what {

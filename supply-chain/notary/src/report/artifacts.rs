@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use quorate_base::time::rfc3339;
-use quorate_client::report::{Checkpoint, as_optional_string, as_string};
+use quorate_client::report::Checkpoint;
 use quorate_client::{LogIndex, Revision, TreeSize};
+use quorate_core::report::{optional_text, text};
 use quorate_verdict::rule::{AdvisoryRange, Concern};
 use quorate_verdict::{Kind, Outcome, Record, Refusal, Verdict, shell_word};
 use serde::Serialize;
@@ -21,9 +22,9 @@ pub struct Artifact {
     pub sha256: String,
     pub status: &'static str,
     pub claimed_signer: Option<String>,
-    #[serde(serialize_with = "as_optional_string")]
+    #[serde(serialize_with = "optional_text")]
     pub index: Option<LogIndex>,
-    #[serde(serialize_with = "as_optional_string")]
+    #[serde(serialize_with = "optional_text")]
     pub revision: Option<Revision>,
     pub receipt: Option<String>,
 }
@@ -35,11 +36,11 @@ pub struct Notarization {
     pub status: &'static str,
     pub artifacts: Vec<Artifact>,
     pub ranges: Vec<WrittenRange>,
-    #[serde(serialize_with = "as_string")]
+    #[serde(serialize_with = "text")]
     pub distinct: usize,
-    #[serde(serialize_with = "as_string")]
+    #[serde(serialize_with = "text")]
     pub transactions: usize,
-    #[serde(serialize_with = "as_string")]
+    #[serde(serialize_with = "text")]
     pub size: TreeSize,
     pub replayed: bool,
     pub checkpoint: Option<Checkpoint>,
@@ -65,7 +66,7 @@ pub struct Authentication {
     pub artifacts: Vec<Finding>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unchecked: Vec<Unchecked>,
-    #[serde(serialize_with = "as_string")]
+    #[serde(serialize_with = "text")]
     pub not_trusted: usize,
     pub verified: bool,
     pub checkpoint: Option<Checkpoint>,

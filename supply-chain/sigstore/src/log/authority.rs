@@ -3,7 +3,7 @@
 //! Readers do not verify an entry's signature again, and `sigstore create` hands out the key that the descriptor names. Both would let
 //! a `writer` confer trust, so the descriptor and the head of every batch count only from an author who may approve.
 
-use quorate_client::{Authority, Ledger, Mark, PutOptions, TransactionRecord, Value};
+use quorate_client::{Authority, Ledger, Mark, PutOptions, ReadOptions, TransactionRecord, Value};
 use quorate_keys::Key;
 
 use crate::error::Error;
@@ -17,7 +17,11 @@ pub(super) fn approval() -> PutOptions {
 pub(super) async fn read(ledger: &Ledger, value: &Value) -> Result<Authority, Error> {
     match value.mark() {
         Some(mark) => Ok(mark.authority()),
-        None => Ok(Box::pin(ledger.provenance(value.index)).await?.1),
+        None => {
+            let (_, attribution) =
+                Box::pin(ledger.attributed_transaction(value.index, false, ReadOptions::new())).await?;
+            Ok(attribution.unmarked_authority())
+        }
     }
 }
 

@@ -1,4 +1,6 @@
 //! The one evaluation: a pure function from a policy and proven facts to a decision.
+//!
+//! [`decide`] lists the reasons to refuse an artifact, in the order in which they are checked.
 
 use std::collections::BTreeMap;
 
@@ -27,10 +29,29 @@ pub fn decide(
 ) -> Decision {
     let mut decision = Decision::new(&review.artifact);
     decision.allowed_as = review.decisive().verdict;
+
+    // 1. What speaks against it: an untrust, a withdrawn component, an unreadable document, or a report of a failure.
     decision.refusals = adverse_facts(policy, review, profile);
+
     if needs_profile(review) {
-        Requirements { policy, review, profile, support }.apply(&mut decision);
+        let required = Requirements { policy, review, profile, support };
+        // 2. A Sigstore bundle, if the caller asks for one.
+        let is_signed = required.signature(&mut decision);
+        if review.artifact.kind == Kind::Component {
+            required.approvals_of_component(&mut decision);
+        } else {
+            // 3. A record, or a signature in its place.
+            let is_held_to_policy = required.record(is_signed, &mut decision);
+            if is_held_to_policy {
+                // 4. What the policy demands in its favour.
+                required.approvals(&mut decision);
+                required.attestations(&mut decision);
+                required.sbom(&mut decision);
+            }
+        }
     }
+
+    // 5. Even an artifact that has passed may have an untrust that this reader cannot find.
     if decision.refusals.is_empty() && profile.is_some_and(|profile| !profile.is_indexed) {
         let reason = "the ledger may hold an untrust that an earlier release stored under another name of it";
         let next = "a notary runs `quorate notary migrate` in this ledger (docs/operations/upgrade.md)";
@@ -165,23 +186,29 @@ struct Requirements<'a> {
 }
 
 impl Requirements<'_> {
-    fn apply(&self, decision: &mut Decision) {
-        let Self { policy, review, profile, support } = *self;
-        let Review { artifact, own, background, .. } = review;
-        let name = &artifact.name;
+    /// Returns whether a signature speaks for the artifact.
+    fn signature(&self, decision: &mut Decision) -> bool {
         let is_endorsed = self.require_endorsement(decision);
-        let is_signed = is_endorsed || !support.signatures.is_empty();
+        let is_signed = is_endorsed || !self.support.signatures.is_empty();
         if is_signed && decision.allowed_as == Verdict::Unknown {
             decision.allowed_as = Verdict::Trusted;
         }
-        if artifact.kind == Kind::Component {
-            let must_be_recorded =
-                policy.unknown_components == Action::Refuse && own.verdict == Verdict::Trusted;
-            if policy.components_need_approvals && must_be_recorded {
-                policy.approvals.iter().for_each(|rule| self.require_approvals(rule, decision));
-            }
-            return;
+        is_signed
+    }
+
+    fn approvals_of_component(&self, decision: &mut Decision) {
+        let Self { policy, review, .. } = *self;
+        let must_be_recorded =
+            policy.unknown_components == Action::Refuse && review.own.verdict == Verdict::Trusted;
+        if policy.components_need_approvals && must_be_recorded {
+            policy.approvals.iter().for_each(|rule| self.require_approvals(rule, decision));
         }
+    }
+
+    /// Returns whether the remaining requirements apply. For an unknown artifact, the policy's `unknown` decides instead.
+    fn record(&self, is_signed: bool, decision: &mut Decision) -> bool {
+        let Self { policy, review, support, .. } = *self;
+        let own = &review.own;
         decision.is_unknown = own.verdict.outcome() == Outcome::Unknown && !is_signed;
         if decision.is_unknown && policy.unknown == Action::Refuse {
             let or_sign = if policy.needs_signatures() { ", or sign it with cosign" } else { "" };
@@ -189,24 +216,33 @@ impl Requirements<'_> {
             let next = format!(
                 "get it again from its publisher; only if you built it, record it with `quorate notarize`{or_sign}"
             );
-            let refusal = Refusal::new(Rule::Unknown, name, &own.reason, next);
+            let refusal = Refusal::new(Rule::Unknown, &decision.name, &own.reason, next);
             decision.refusals.extend(support.endorsement.is_none().then_some(refusal));
-            return;
+            return false;
         }
         // Removing its record does not exempt an artifact from the requirements.
-        if decision.is_unknown && own.written.is_none() {
-            return;
-        }
+        !decision.is_unknown || own.written.is_some()
+    }
+
+    fn approvals(&self, decision: &mut Decision) {
+        let Review { artifact, background, .. } = self.review;
+        let rules = &self.policy.approvals;
         decision.is_manifest_approved =
-            !policy.approvals.is_empty() || background.records.iter().any(|it| names_manifest(it, artifact));
-        policy.approvals.iter().for_each(|rule| self.require_approvals(rule, decision));
-        let documents = profile.map_or(&[][..], |profile| &profile.documents);
-        decision
-            .refusals
-            .extend(policy.attestations.iter().filter_map(|rule| rule.missing(name, documents, support)));
-        if policy.components == Components::Require && !support.has_sbom {
+            !rules.is_empty() || background.records.iter().any(|it| names_manifest(it, artifact));
+        rules.iter().for_each(|rule| self.require_approvals(rule, decision));
+    }
+
+    fn attestations(&self, decision: &mut Decision) {
+        let documents = self.profile.map_or(&[][..], |profile| &profile.documents);
+        for rule in &self.policy.attestations {
+            decision.refusals.extend(rule.missing(&decision.name, documents, self.support));
+        }
+    }
+
+    fn sbom(&self, decision: &mut Decision) {
+        if self.policy.components == Components::Require && !self.support.has_sbom {
             let next = "attach one with `quorate notarize --sbom`, or store an attestation of one";
-            let refusal = Refusal::new(Rule::Components, name, "it has no SBOM", next);
+            let refusal = Refusal::new(Rule::Components, &decision.name, "it has no SBOM", next);
             decision.refusals.push(refusal.with_status(Verdict::NoSbom));
         }
     }

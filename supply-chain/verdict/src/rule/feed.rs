@@ -55,6 +55,23 @@ pub enum AdvisoryChange {
     Invalid(String),
 }
 
+impl AdvisoryChange {
+    /// The stable name that is used in JSON output.
+    pub const fn word(&self) -> &'static str {
+        match self {
+            Self::Added => "added",
+            Self::Modified => "modified",
+            Self::Withdrawn => "withdrawn",
+            Self::Noted => "noted",
+            Self::Older => "older",
+            Self::WithdrawnByHand => "withdrawn_by_hand",
+            Self::LiftDenied => "lift_denied",
+            Self::NeedsRetrust => "needs_retrust",
+            Self::Invalid(_) => "invalid",
+        }
+    }
+}
+
 /// What an importer may do besides adding ranges.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Importer {

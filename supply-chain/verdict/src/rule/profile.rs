@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quorate_core::hash::Hash;
 use quorate_core::position::LogIndex;
-use serde::{Serialize, Serializer};
+use serde::Serialize;
 
 use super::assessment::Assessment;
 use super::ranges::RangeMatch;
@@ -111,7 +111,7 @@ pub struct Concern {
     /// The name of the untrusted component; `None` if a document cannot be read.
     pub component: Option<String>,
     /// The key of the record that untrusts the component.
-    #[serde(rename = "sha256", serialize_with = "in_hex")]
+    #[serde(rename = "sha256", serialize_with = "quorate_core::report::optional_text")]
     pub key: Option<Hash>,
     /// The id of the advisory, if a version range untrusts the component.
     pub advisory: Option<String>,
@@ -120,10 +120,6 @@ pub struct Concern {
     pub verdict: Verdict,
     /// A description for users. It quotes the ledger, so escape it before displaying it.
     pub description: String,
-}
-
-fn in_hex<S: Serializer>(key: &Option<Hash>, serializer: S) -> Result<S::Ok, S::Error> {
-    key.map(|key| key.to_string()).serialize(serializer)
 }
 
 impl Profile {

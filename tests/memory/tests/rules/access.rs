@@ -75,7 +75,9 @@ async fn marks_are_checked_and_transactions_stamped_only_after_the_upgrade() {
         (ordinary, "app", Authority::None),
         (approved, "security", Authority::Approve),
     ] {
-        assert_eq!(notary.provenance(index).await.unwrap(), (Some(author.to_owned()), authority));
+        let (record, attribution) =
+            notary.attributed_transaction(index, false, Default::default()).await.unwrap();
+        assert_eq!((record.author.as_deref(), attribution.unmarked_authority()), (Some(author), authority));
         assert_eq!(notary.transaction(index).await.unwrap().unmarked_authority, Some(authority));
         for (contents, shown) in [(true, Some(authority)), (false, None)] {
             let leaf = notary.transactions(index, None, contents).try_next().await.unwrap();

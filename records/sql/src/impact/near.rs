@@ -2,21 +2,22 @@
 
 use std::collections::BTreeSet;
 
-use quorate_mirror::{Snapshot, Subject};
-use quorate_notary::{Identity, Package};
+use quorate_core::display::thousands;
+use quorate_notary::{Identity, Package, shell_word};
 
-use crate::error::CliError;
-use crate::output::text;
+use super::subject::Subject;
+use crate::error::Error;
+use crate::snapshot::Snapshot;
 
 /// The most subjects that get a warning of their own, and the most packages in a suggestion.
 const SHOWN: usize = 5;
 
 /// One warning for each subject, with the packages in the ledger that resemble it.
-pub(crate) async fn warnings(
+pub(super) async fn warnings(
     ledger: &str,
     snapshot: &mut Snapshot,
     unmatched: &[&Subject],
-) -> Result<Vec<String>, CliError> {
+) -> Result<Vec<String>, Error> {
     let unmatched: Vec<_> = unmatched.iter().filter(|it| !matches!(it, Subject::Advisory(_))).collect();
     let mut warnings = Vec::new();
     for subject in unmatched.iter().take(SHOWN) {
@@ -29,7 +30,7 @@ pub(crate) async fn warnings(
         warnings.push(parts.join("; "));
     }
     if unmatched.len() > SHOWN {
-        warnings.push(format!("the same applies to {} more", text::thousands(unmatched.len() - SHOWN)));
+        warnings.push(format!("the same applies to {} more", thousands(unmatched.len() - SHOWN)));
     }
     Ok(warnings)
 }
@@ -44,7 +45,7 @@ fn suggestions(subject: &Subject, wanted: &Package, similar: &[Package]) -> Vec<
         parts.push(format!("the recorded versions are {}", list(same.iter().map(|it| it.version()))));
     }
     if matches!(subject, Subject::Identity(Identity::Package(_))) && wanted.version().is_empty() {
-        parts.push(format!("to cover all versions, write {}", text::shell_word(&format!("{wanted}@*"))));
+        parts.push(format!("to cover all versions, write {}", shell_word(&format!("{wanted}@*"))));
     }
     if !others.is_empty() {
         parts.push(format!("a similar name is recorded: {}", list(others)));
@@ -70,5 +71,5 @@ fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
         .map(|it| if it.is_empty() { "(none)" } else { it })
         .collect::<Vec<_>>()
         .join(", ");
-    if all.len() > SHOWN { format!("{shown} and {} more", text::thousands(all.len() - SHOWN)) } else { shown }
+    if all.len() > SHOWN { format!("{shown} and {} more", thousands(all.len() - SHOWN)) } else { shown }
 }
