@@ -32,10 +32,8 @@ use crate::output::text;
 mod apply;
 mod events;
 mod mirror;
-mod notary;
 mod range;
 mod settings;
-mod sigstore;
 mod trail;
 
 /// How the program ends.
@@ -146,6 +144,15 @@ macro_rules! diagnosed {
     )+};
 }
 pub(crate) use diagnosed;
+
+diagnosed!(
+    quorate_gate::ConfigError,
+    quorate_gate::Error,
+    quorate_notary::Error,
+    quorate_notary::authorship::AuthorshipError,
+    quorate_sigstore::Error,
+    quorate_gateway::GatewayError,
+);
 
 diagnosed!(ClientError, quorate_client::files::FileError, quorate_archive::ArchiveError);
 

@@ -2,9 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_gate::{
-    ConfigError, Decided, Enforcement, Error, Gate, GatePolicy, Refusal, Rule, Summary, break_glass,
-};
+use quorate_gate::{Decided, Enforcement, Error, Gate, GatePolicy, Refusal, Rule, Summary, break_glass};
 use quorate_notary::{Artifacts, Outcome, Requirements};
 
 use crate::args::Global;
@@ -25,26 +23,6 @@ pub(crate) struct BreakGlassArgs {
 /// The decisions of one command so far.
 pub(crate) struct Checks {
     pub(crate) summary: Summary,
-}
-
-impl From<ConfigError> for CliError {
-    fn from(error: ConfigError) -> Self {
-        Self::usage(
-            error,
-            "docs/gates.md describes gate policies, and docs/packages.md the list of repositories",
-        )
-    }
-}
-
-impl From<Error> for CliError {
-    fn from(error: Error) -> Self {
-        match error {
-            Error::Client(error) => error.into(),
-            Error::Notary(error) => error.into(),
-            Error::Sigstore(error) => error.into(),
-            Error::Stale { .. } => Self::unverified(error, "run `quorate doctor`"),
-        }
-    }
 }
 
 /// Unlike [`online`](crate::session::online), this does not close the session. A gate flushes the client itself and turns a failure

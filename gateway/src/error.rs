@@ -1,5 +1,6 @@
 //! Why a gateway cannot start.
 
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_net::tls::{ListenError, TlsError};
 
 /// The gateway cannot start.
@@ -17,4 +18,16 @@ pub enum GatewayError {
     Metrics(#[from] metrics_exporter_prometheus::BuildError),
     #[error("{0}")]
     Kubernetes(String),
+}
+
+impl Diagnose for GatewayError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::Client(error) => error.diagnose(),
+            Self::Log(error) => error.diagnose(),
+            Self::Listen(_) | Self::Tls(_) | Self::Metrics(_) | Self::Kubernetes(_) => {
+                Kind::Failed.diagnosis()
+            }
+        }
+    }
 }

@@ -30,7 +30,7 @@ pub(crate) use key::{KeyArgs, KeyAs};
 pub(crate) use nodes::{NodeSpec, NodeSpecError, NodesArgs};
 pub(crate) use position::{AtArgs, Position};
 pub(crate) use quorate_context::{DurationError, parse_duration, parse_nonzero_duration};
-pub(crate) use sigstore::{LogArgs, SignerArgs, read_file};
+pub(crate) use sigstore::{LogArgs, SignerArgs, in_file, read_file};
 pub(crate) use time_range::{TimeRangeArgs, parse_at, parse_since, parse_until};
 pub(crate) use trail::TrailArgs;
 pub(crate) use variables::without_empty_variables;

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_client::files::read_list;
 use quorate_client::{Client, Hash};
+use quorate_core::failure::Diagnose as _;
 use quorate_core::name::LedgerName;
 use quorate_sigstore::{Error, Log, SignerId, SignerRegistry, read_public_key};
 
@@ -103,5 +104,17 @@ pub(crate) fn read_file<T>(
     path: &Path,
     parse: impl FnOnce(Vec<u8>) -> Result<T, Error>,
 ) -> Result<T, CliError> {
-    parse(read_list(path)?).map_err(CliError::in_file(path))
+    parse(read_list(path)?).map_err(in_file(path))
+}
+
+/// For `map_err` after parsing or verifying a file. A failure of the cluster or of another file is not about this one.
+pub(crate) fn in_file(path: &Path) -> impl FnOnce(Error) -> CliError {
+    move |error| match error {
+        Error::Client(_) | Error::Notary(_) | Error::File(_) => error.into(),
+        error => {
+            let diagnosis = error.diagnose();
+            let message = format!("{}: {error}", path.display());
+            CliError::Message { exit: diagnosis.kind.into(), message, next: diagnosis.next }
+        }
+    }
 }

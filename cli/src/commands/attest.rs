@@ -8,7 +8,7 @@ use quorate_sigstore::{AttestationReport, Attestations, Document, read_public_ke
 use serde::Serialize;
 
 use self::registry::{Selection, Skipped};
-use crate::args::{Global, LogArgs, read_file};
+use crate::args::{Global, LogArgs, in_file, read_file};
 use crate::attached::image_in;
 use crate::error::{CliError, Exit};
 use crate::output::sigstore;
@@ -86,7 +86,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
                         Some(reason) => {
                             CliError::usage(format!("{}: {error}; {reason}", path.display()), NO_KEYS)
                         }
-                        None => CliError::in_file(path)(error),
+                        None => in_file(path)(error),
                     }
                 })?);
             }

@@ -10,7 +10,7 @@ use quorate_notary::{Authentication, Finding, Outcome, Refusal, Requirements, re
 use quorate_sigstore::{Bundle, CheckedBundle};
 
 use super::notarize::LISTED;
-use crate::args::{ArtifactArgs, Global, LogArgs, parse_key_id, read_file};
+use crate::args::{ArtifactArgs, Global, LogArgs, in_file, parse_key_id, read_file};
 use crate::error::{CliError, Exit};
 use crate::gate::{BreakGlassArgs, Checks, exit, policy, with_session};
 use crate::output::notary::Timed;
@@ -184,7 +184,7 @@ async fn verify_bundles(session: &Session, args: &Args) -> Result<Vec<CheckedBun
                 Err(error @ quorate_sigstore::Error::Lost(_)) => {
                     session.output.warn(&format!("{}: {error}; sign the artifact again", path.display()))
                 }
-                result => verified.push(result.map_err(CliError::in_file(path))?),
+                result => verified.push(result.map_err(in_file(path))?),
             }
         }
     }

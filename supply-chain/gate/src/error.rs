@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_client::Error as ClientError;
 use quorate_client::files::{FileError, read_text};
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_notary::Error as NotaryError;
 use quorate_sigstore::Error as SigstoreError;
 use quorate_verdict::gate::{Refusal, Rule};
@@ -23,6 +24,13 @@ pub enum ConfigError {
         /// What is wrong with it.
         problem: String,
     },
+}
+
+impl Diagnose for ConfigError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        Kind::Config
+            .advise("docs/gates.md describes gate policies, and docs/packages.md the list of repositories")
+    }
 }
 
 impl ConfigError {
@@ -72,6 +80,17 @@ impl From<SigstoreError> for Error {
             SigstoreError::Client(error) => Self::Client(error),
             SigstoreError::Notary(error) => error.into(),
             error => Self::Sigstore(error),
+        }
+    }
+}
+
+impl Diagnose for Error {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::Client(error) => error.diagnose(),
+            Self::Notary(error) => error.diagnose(),
+            Self::Sigstore(error) => error.diagnose(),
+            Self::Stale { .. } => Kind::Unverified.advise("run `quorate doctor`"),
         }
     }
 }

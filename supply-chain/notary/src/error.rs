@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_client::files::FileError;
 use quorate_client::{LogIndex, ReceiptError};
+use quorate_core::display::{count, thousands};
 use quorate_core::hash::ParseHashError;
 use quorate_verdict::authorship::AuthorshipError;
 use quorate_verdict::hash_list::HashListError;
@@ -115,7 +116,7 @@ pub enum Error {
     #[error("quorate-notary was built without the `{0}` feature")]
     FeatureDisabled(&'static str),
     /// Writing records failed. Repeating the operation is safe.
-    #[error("{source}; at least {recorded} of {total} artifacts are recorded")]
+    #[error("{source}; {} of {} are certainly recorded", thousands(*recorded), count(*total, "artifact"))]
     Incomplete {
         /// The number of records known to be committed. Others may be committed too.
         recorded: usize,

@@ -20,6 +20,7 @@
 #![deny(missing_docs)]
 
 mod batch;
+mod diagnosis;
 mod error;
 mod notary;
 mod observer;

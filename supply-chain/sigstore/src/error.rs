@@ -3,6 +3,7 @@
 use std::fmt::Display;
 
 use quorate_client::files::FileError;
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_core::note::SignedNote;
 
 /// Why an operation failed. Messages can quote the input, so escape them before displaying them.
@@ -72,6 +73,35 @@ pub enum Error {
         "another rotation of the log came first, so this one changed nothing; repeat it if you still need it"
     )]
     RotatedMeanwhile,
+}
+
+impl Diagnose for Error {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::Client(error) => error.diagnose(),
+            Self::Notary(error) => error.diagnose(),
+            Self::File(error) => error.diagnose(),
+            Self::Invalid { .. } => Kind::Invalid.diagnosis(),
+            Self::Unverified(_) => Kind::Unverified.advise("check that the file is unchanged, and that you named the right key and log",
+            ),
+            Self::NotProven(_) => Kind::Unverified.advise("check that the file is unchanged, and that the trusted root is the current one of the signer's Sigstore instance",
+            ),
+            Self::NoLog(_) => Kind::Failed.advise("`quorate sigstore create` creates one, `quorate sigstore allow --trusted-root` needs none, and --log names another ledger",
+            ),
+            Self::NotLogged(_) => Kind::NotFound.advise("sign with this log's signing_config.json, or name another log with --log",
+            ),
+            Self::Damaged(_) => Kind::Unverified.advise("`quorate audit --sigstore-log LEDGER` finds the transaction that damaged it",
+            ),
+            Self::ForeignCheckpoint(_) => Kind::Unverified.advise("keep the file as evidence: the log key is compromised, or the ledger has lost entries (docs/sigstore.md)",
+            ),
+            Self::Lost(_) => Kind::NotFound.advise("sign again whatever it covered (docs/sigstore.md)"),
+            Self::SignerRefused(_) => Kind::Denied.advise("`quorate sigstore signers` lists who may sign").because("signer_refused"),
+            Self::Duplicate(_) => Kind::Conflict.diagnosis().because("already_exists"),
+            Self::Overloaded => Kind::Failed.diagnosis().because("overloaded"),
+            Self::Inherited(_) | Self::KeyMissing(_) => Kind::Failed.diagnosis().because("log_closed"),
+            Self::RotatedMeanwhile => Kind::Failed.diagnosis(),
+        }
+    }
 }
 
 impl Error {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_core::authorship::{SignatureError, SignedMeta, Signer};
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_core::hash::Hash;
 use quorate_core::mark::Authority;
 use quorate_core::name::{NameError, Origin};
@@ -24,6 +25,17 @@ pub enum AuthorshipError {
         /// What is wrong with the signature.
         source: SignatureError,
     },
+}
+
+impl Diagnose for AuthorshipError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::Origin(_) => Kind::Failed.diagnosis(),
+            Self::Forged { .. } => Kind::Unverified.advise(
+                "the nodes certified a forged signature: keep the receipt, and stop relying on this cluster until it is explained",
+            ),
+        }
+    }
 }
 
 /// The principal that a transaction names as its author.

@@ -7,7 +7,7 @@ use quorate_sigstore::{Log, LoggedEntry, Search};
 use serde::Serialize;
 use serde_json::json;
 
-use crate::args::{SignerArgs, TimeRangeArgs};
+use crate::args::{SignerArgs, TimeRangeArgs, in_file};
 use crate::error::{CliError, Exit};
 use crate::output::{Output, sigstore, text};
 
@@ -73,8 +73,7 @@ pub(super) fn describe_entries(entries: &[LoggedEntry]) -> String {
 }
 
 pub(super) async fn check(log: &Log, args: &CheckArgs, output: Output) -> Result<Exit, CliError> {
-    let checkpoint =
-        log.verify_checkpoint(&read_text(&args.file)?).await.map_err(CliError::in_file(&args.file))?;
+    let checkpoint = log.verify_checkpoint(&read_text(&args.file)?).await.map_err(in_file(&args.file))?;
     let document = json!({"origin": checkpoint.origin, "size": checkpoint.size.to_string()});
     output.result("sigstore_checkpoint", &document, |_| {
         format!("the checkpoint of {} at size {} is in the ledger\n", checkpoint.origin, checkpoint.size)

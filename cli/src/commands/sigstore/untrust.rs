@@ -44,7 +44,13 @@ pub(super) async fn run(session: &Session, registry: &SignerRegistry, args: &Arg
         Vec::from_iter(entries.into_iter().chain(artifacts)).join("\n")
     })?;
     // The untrust is written all the same, because a stolen identity that a pattern admits may not have signed anything yet.
-    if document.is_known { Ok(exit) } else { Err(CliError::unknown_signer(&signer)) }
+    if document.is_known {
+        return Ok(exit);
+    }
+    Err(CliError::not_found(
+        format!("no rule names {signer}, and no log entry or attestation of it was found"),
+        "check that you named the right one; the untrust is recorded all the same, and `quorate sigstore retrust` lifts it",
+    ))
 }
 
 fn describe_artifacts(document: &Consequences, ledger: &str) -> String {
