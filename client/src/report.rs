@@ -1,10 +1,8 @@
-//! What the JSON reports of all libraries share. `docs/documents.md` has the conventions.
-
-use std::fmt::Display;
+//! The checkpoint, as the JSON reports of all libraries write it. [`quorate_core::report`] has their other conventions.
 
 use quorate_base::time::rfc3339_secs;
 use quorate_core::policy::CertifiedCheckpoint;
-use serde::{Serialize, Serializer};
+use serde::Serialize;
 
 /// The certified checkpoint behind a result.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -43,17 +41,4 @@ impl Checkpoint {
             cosigners: cosigners.map(cosigner).collect(),
         }
     }
-}
-
-/// For `serialize_with`: writes a number or a hash as a string, so that readers whose numbers are floats lose nothing.
-pub fn as_string<S: Serializer>(value: &impl Display, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_str(value)
-}
-
-/// Like [`as_string`], and writes `None` as `null`.
-pub fn as_optional_string<S: Serializer>(
-    value: &Option<impl Display>,
-    serializer: S,
-) -> Result<S::Ok, S::Error> {
-    value.as_ref().map(ToString::to_string).serialize(serializer)
 }

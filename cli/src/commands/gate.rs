@@ -54,7 +54,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
                 apt::Transaction::parse(&String::from_utf8_lossy(&input)).map_err(CliError::other)?;
             if !transaction.is_empty() {
                 let mut repositories = read_repositories()?;
-                let files = apt_files(transaction, &mut repositories).map_err(CliError::other)?;
+                let files = transaction.files_for(&mut repositories).map_err(CliError::other)?;
                 check(global, &repositories, &files, &mut checks)?;
             }
         }
@@ -102,14 +102,4 @@ fn check(
         }
         Ok(())
     })
-}
-
-fn apt_files(
-    transaction: apt::Transaction,
-    repositories: &mut Repositories,
-) -> Result<Vec<PackageFile>, apt::AptError> {
-    if let Some(architecture) = transaction.architecture() {
-        repositories.set_architecture(architecture);
-    }
-    if repositories.is_uniform() { Ok(transaction.into_files()) } else { transaction.into_located_files() }
 }

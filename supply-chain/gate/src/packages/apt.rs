@@ -9,6 +9,7 @@ use std::process::{Command, Stdio};
 use percent_encoding::percent_decode_str;
 
 use super::file::{LOCAL, PackageFile, UNKNOWN};
+use super::repositories::Repositories;
 use super::uri::redact;
 
 /// apt describes an index by its URI and this text. The default has the suite, which like the URI can contain spaces.
@@ -99,6 +100,14 @@ impl Transaction {
     fn option(&self, name: &str) -> Option<&str> {
         let mut options = self.options.iter().filter_map(|it| it.split_once('='));
         options.find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value)
+    }
+
+    /// The files, with their repositories if that decides their policy. Also tells `repositories` the machine's architecture.
+    pub fn files_for(self, repositories: &mut Repositories) -> Result<Vec<PackageFile>, AptError> {
+        if let Some(architecture) = self.architecture() {
+            repositories.set_architecture(architecture);
+        }
+        if repositories.is_uniform() { Ok(self.into_files()) } else { self.into_located_files() }
     }
 
     /// The files, without their repositories.

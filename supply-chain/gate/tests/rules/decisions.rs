@@ -145,3 +145,23 @@ async fn a_cluster_that_is_silent_until_the_deadline_is_an_outage() {
         assert!(Instant::now() <= deadline + Duration::from_millis(1));
     }
 }
+
+#[tokio::test]
+async fn the_reports_follow_the_mode_and_say_what_lifts_a_refusal() {
+    let fixture = Fixture::new();
+    fixture.notarize("app").await;
+    fixture.untrust("app").await;
+    let app = artifact("app");
+    for (mode, allowed) in [("enforce", false), ("report", true)] {
+        let gate = fixture.gate(&format!("mode = '{mode}'"));
+        let summary = json!(gate.summarize(&app).await.unwrap());
+        let decided = &summary["artifacts"][0];
+        assert_eq!([&summary["allowed"], &decided["allowed"]], [allowed, allowed]);
+        assert_eq!([&decided["mode"], &decided["status"]], [mode, "untrusted"]);
+
+        let explanation = gate.explain(&app, "app").await.unwrap();
+        assert_eq!(explanation.allowed, allowed);
+        let remedies = explanation.artifacts[0].remedies();
+        assert!(matches!(&remedies[..], [(_, command)] if command.contains("--retrust")), "{remedies:?}");
+    }
+}
