@@ -276,8 +276,8 @@ fn about(
         sha256: digest.to_string(),
         status,
         claimed_signer: signer,
-        index: Some(found.write.index().to_string()),
-        revision: Some(found.write.operation().revision.to_string()),
+        index: Some(found.write.index()),
+        revision: Some(found.write.operation().revision),
         receipt: Some(args.receipt().display().to_string()),
     };
     Ok((artifact, refusal))

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use quorate_core::answer::{Proven, Reading, TransactionProof};
 use quorate_core::authorship::Signer;
-use quorate_core::mark::Authority;
 use quorate_core::position::LogIndex;
 use quorate_core::receipt::Receipt;
 use quorate_proto::v1;
