@@ -4,6 +4,7 @@
 //! wraps such a field in [`Text`]; any other names one of these functions in `#[serde(serialize_with = "…")]`.
 
 use std::fmt::{self, Display};
+use std::time::Duration;
 
 use serde::{Serialize, Serializer};
 
@@ -34,6 +35,11 @@ pub fn text<S: Serializer>(value: &impl Display, serializer: S) -> Result<S::Ok,
 /// Writes a value as [`Text`], or `null`.
 pub fn optional_text<S: Serializer>(value: &Option<impl Display>, serializer: S) -> Result<S::Ok, S::Error> {
     value.as_ref().map(Text).serialize(serializer)
+}
+
+/// Seconds with milliseconds, as a JSON document gives them: `4.213`.
+pub fn seconds_exact(duration: Duration) -> String {
+    format!("{}.{:03}", duration.as_secs(), duration.subsec_millis())
 }
 
 /// A key or a value.

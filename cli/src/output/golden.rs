@@ -1,9 +1,9 @@
 //! For golden tests: documents are compared to the byte. A change there is a change of what programs rely on (see `json`).
 
-use quorate_client::report::Cosignature;
+use quorate_client::report::{Attribute, Cosignature};
 use serde::Serialize;
 
-use super::json::{Artifact, Attribute, Bytes, Checkpoint, Item, document};
+use super::json::{Artifact, Bytes, Checkpoint, Item, document};
 
 /// The page of the manual about documents.
 const MANUAL: &str = include_str!("../../../docs/documents.md");

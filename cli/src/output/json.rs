@@ -7,17 +7,16 @@
 //! microseconds for what the ledger dated and without for cosignatures. `verified` says whether the proofs were checked,
 //! which is so unless `--no-verify` was given.
 //!
-//! What a command prints is a type beside its `run`. Golden tests there hold each document to the byte.
+//! A command prints the report of its library. Golden tests beside the command hold each document to the byte.
 
-pub(crate) use quorate_client::report::Checkpoint;
-use quorate_client::{Entry, HistoryEntry, KeyState, LogIndex, Micros, OperationRecord, Read, Value};
-use quorate_core::answer::{Absent, Contents, IncludedOperation, Reading};
-use quorate_core::entry::{OpKind, Operation as CoreOperation};
+use std::collections::BTreeMap;
+
+pub(crate) use quorate_client::report::{Checkpoint, Item, Operation, operation_word, state_word};
 pub(crate) use quorate_core::report::Bytes;
 pub(crate) use quorate_notary::report::Artifact;
 use serde::Serialize;
 
-use super::{time, yaml};
+use super::yaml;
 use crate::error::CliError;
 
 const SCHEMA: u32 = 1;
@@ -88,179 +87,17 @@ pub(super) fn remark_line(warning: bool, message: &str) -> String {
         .map_or_else(|_| message.to_owned(), |text| text.trim_end().to_owned())
 }
 
-/// A free attribute of a value.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(crate) struct Attribute {
-    pub(crate) name: String,
-    pub(crate) value: String,
+/// A report behind one more field, which names its subject as the user gave it.
+#[derive(Serialize)]
+pub(crate) struct About<T> {
+    #[serde(flatten)]
+    subject: BTreeMap<&'static str, String>,
+    #[serde(flatten)]
+    report: T,
 }
 
-/// What a key holds or held: the body of `value`, and the items of `scan`, `history`, `receipt` and `inspection`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(crate) struct Item {
-    pub(crate) key: Bytes,
-    /// Of what a key holds: `present`, `never_written`, `deleted`, `expired` or `erased`. Of a write in its history:
-    /// `written`, `deleted` or `erased`.
-    pub(crate) state: &'static str,
-    pub(crate) value: Option<Bytes>,
-    pub(crate) content_type: Option<String>,
-    pub(crate) attributes: Vec<Attribute>,
-    pub(crate) index: Option<String>,
-    pub(crate) revision: Option<String>,
-    pub(crate) time: Option<String>,
-    pub(crate) expires_at: Option<String>,
-}
-
-impl Item {
-    fn new(key: &[u8], state: &'static str, value: Option<&Value>) -> Self {
-        let described = value.and_then(Value::described).map(|described| described.attributes);
-        let attributes = described.unwrap_or_default().into_iter();
-        Self {
-            key: Bytes::of(key),
-            state,
-            value: value.map(|value| Bytes::of(&value.value)),
-            content_type: value.and_then(Value::content_type),
-            attributes: attributes.map(|one| Attribute { name: one.name, value: one.value }).collect(),
-            index: None,
-            revision: None,
-            time: None,
-            expires_at: None,
-        }
-    }
-
-    fn written(mut self, index: impl ToString, revision: impl ToString, expires_at: Option<Micros>) -> Self {
-        self.index = Some(index.to_string());
-        self.revision = Some(revision.to_string());
-        self.expires_at = expires_at.map(time::rfc3339);
-        self
-    }
-
-    /// What `get` found.
-    pub(crate) fn of_read(key: &[u8], read: &Read<Option<Value>>) -> Self {
-        let item = Self::new(key, state_word(read.state), read.value.as_ref());
-        match &read.written {
-            Some(written) => item.written(written.index, written.revision, written.expires_at),
-            None => item,
-        }
-    }
-
-    /// A key of a scan.
-    pub(crate) fn of_entry(entry: &Entry) -> Self {
-        let item = Self::new(&entry.key, state_word(entry.state), entry.value.as_ref());
-        match &entry.written {
-            Some(written) => item.written(written.index, written.revision, written.expires_at),
-            None => item,
-        }
-    }
-
-    /// A write in a key's history.
-    pub(crate) fn of_history(key: &[u8], entry: &HistoryEntry) -> Self {
-        let state = match (entry.kind, entry.erased_at) {
-            (OpKind::Put, None) => "written",
-            (OpKind::Put, Some(_)) => "erased",
-            (OpKind::Delete | OpKind::Erase, _) => "deleted",
-        };
-        let item = Self::new(key, state, entry.value.as_ref());
-        let item = item.written(entry.index, entry.revision, entry.expires_at);
-        Self { time: entry.time.map(time::rfc3339), ..item }
-    }
-
-    /// An operation that the receipt of a transaction shows.
-    pub(crate) fn of_included(index: LogIndex, at: Micros, shown: &IncludedOperation) -> Self {
-        let operation = shown.operation();
-        let state = match (operation.kind, shown.contents()) {
-            (OpKind::Put, Some(_)) => "written",
-            (OpKind::Put, None) => "not_shown",
-            (OpKind::Delete, _) => "deleted",
-            (OpKind::Erase, _) => "erased",
-        };
-        let value = shown.contents().map(|contents| value_of(index, operation, contents));
-        let item = Self::new(&operation.key, state, value.as_ref());
-        let item = item.written(index, operation.revision, operation.expires_at);
-        Self { time: Some(time::rfc3339(at)), ..item }
-    }
-
-    /// What a receipt of state says about a key.
-    pub(crate) fn of_reading(reading: &Reading) -> Self {
-        let state = match reading {
-            Reading::Value(_) => "present",
-            Reading::Absent(Absent::NeverWritten { .. }) => "never_written",
-            Reading::Absent(Absent::Deleted(_)) => "deleted",
-            Reading::Absent(Absent::Expired(_)) => "expired",
-            Reading::Erased(_) => "erased",
-        };
-        let value = reading.value().map(|value| {
-            let write = value.write();
-            value_of(write.index(), write.operation(), value.contents())
-        });
-        let item = Self::new(reading.key(), state, value.as_ref());
-        match reading.write() {
-            Some(write) => {
-                item.written(write.index(), write.operation().revision, write.operation().expires_at)
-            }
-            None => item,
-        }
-    }
-}
-
-/// A value with the operation that wrote it, in the type that knows its attributes.
-fn value_of(index: LogIndex, operation: &CoreOperation, contents: &Contents) -> Value {
-    Value {
-        value: contents.value.clone().into(),
-        attributes: contents.attributes.clone().into(),
-        index,
-        revision: operation.revision,
-        expires_at: operation.expires_at,
-    }
-}
-
-/// The state of a key in one word.
-pub(crate) const fn state_word(state: KeyState) -> &'static str {
-    match state {
-        KeyState::Present => "present",
-        KeyState::NeverWritten => "never_written",
-        KeyState::Deleted => "deleted",
-        KeyState::Expired => "expired",
-        KeyState::Erased { .. } => "erased",
-    }
-}
-
-pub(crate) const fn operation_word(kind: OpKind) -> &'static str {
-    match kind {
-        OpKind::Put => "put",
-        OpKind::Delete => "delete",
-        OpKind::Erase => "erase",
-    }
-}
-
-/// An operation of a transaction, for `tx` and `watch`.
-#[derive(Debug, Clone, Serialize)]
-pub(crate) struct Operation {
-    /// `put`, `delete` or `erase`.
-    pub(crate) operation: &'static str,
-    pub(crate) key: Bytes,
-    pub(crate) revision: String,
-    pub(crate) previous_index: Option<String>,
-    pub(crate) expires_at: Option<String>,
-    pub(crate) value_length: Option<String>,
-    pub(crate) value_digest: Option<String>,
-    pub(crate) value: Option<Bytes>,
-}
-
-impl Operation {
-    pub(crate) fn of(operation: &OperationRecord) -> Self {
-        let is_put = operation.kind == OpKind::Put;
-        Self {
-            operation: operation_word(operation.kind),
-            key: Bytes::of(&operation.key),
-            revision: operation.revision.to_string(),
-            previous_index: operation.prev_index.map(|index| index.to_string()),
-            expires_at: operation.expires_at.map(time::rfc3339),
-            value_length: is_put.then(|| operation.value_len.to_string()),
-            value_digest: is_put.then(|| operation.value_digest.to_string()),
-            value: operation.value.as_ref().map(|value| Bytes::of(&value.value)),
-        }
-    }
+pub(crate) fn about<T: Serialize>(field: &'static str, subject: impl ToString, report: T) -> About<T> {
+    About { subject: [(field, subject.to_string())].into(), report }
 }
 
 #[cfg(test)]

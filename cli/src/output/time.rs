@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 pub(crate) use quorate_base::time::{rfc3339, rfc3339_secs};
+pub(crate) use quorate_core::report::seconds_exact;
 
 /// `4.2 s`, or `34 ms` below a second.
 pub(crate) fn seconds(duration: Duration) -> String {
@@ -11,11 +12,6 @@ pub(crate) fn seconds(duration: Duration) -> String {
         return format!("{millis} ms");
     }
     format!("{}.{} s", millis / 1_000, millis % 1_000 / 100)
-}
-
-/// Seconds with milliseconds, as a JSON document gives them: `4.213`.
-pub(crate) fn seconds_exact(duration: Duration) -> String {
-    format!("{}.{:03}", duration.as_secs(), duration.subsec_millis())
 }
 
 #[cfg(test)]
