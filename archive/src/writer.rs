@@ -16,6 +16,7 @@ use quorate_core::{
     name::{ClusterOrigin, LedgerName},
     policy::Policy,
 };
+use serde::Serialize;
 
 use crate::{
     durable::NEW,
@@ -75,13 +76,16 @@ impl fmt::Debug for Writer {
 }
 
 /// What a run changed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Published {
-    /// Number of leaves that were added.
-    pub added: u64,
     /// Whether there was an archive before.
+    #[serde(rename = "incremental")]
     pub continued: bool,
+    /// Number of leaves that were added.
+    #[serde(serialize_with = "quorate_core::report::text")]
+    pub added: u64,
     /// Number of values that the archive had, and that were erased since.
+    #[serde(serialize_with = "quorate_core::report::text")]
     pub erased: u64,
 }
 

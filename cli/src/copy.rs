@@ -8,7 +8,6 @@ use quorate_client::{CheckpointOptions, Micros};
 use quorate_context::ContextError;
 use quorate_mirror::withdrawal::Destination;
 use quorate_mirror::{Coverage, Mirror, Snapshot, Source, Target, Updated, Verified};
-use serde::Serialize;
 
 use crate::args::{ArchiveArgs, TrailArgs, parse_since};
 use crate::error::{CliError, Exit};
@@ -181,19 +180,6 @@ pub(crate) fn warn_of_erased(session: &Session, updated: &Updated) {
     }
 }
 
-/// The fields that say which ledgers a result covers.
-#[derive(Debug, Serialize)]
-pub(crate) struct Covered {
-    ledgers: Vec<String>,
-    starts_at: Option<String>,
-}
-
-impl Covered {
-    pub(crate) fn of(coverage: &Coverage) -> Self {
-        Self { ledgers: coverage.ledgers.clone(), starts_at: coverage.starts_at.map(rfc3339) }
-    }
-}
-
 pub(crate) fn warn_of_late_start(session: &Session, coverage: &Coverage) {
     if let Some((time, first)) = coverage.starts_at.zip(coverage.ledgers.first()) {
         session.output.warn(&format!(
@@ -209,20 +195,6 @@ pub(crate) fn in_ledgers(coverage: &Coverage) -> String {
         0 | 1 => String::new(),
         count => format!(" in {count} ledgers"),
     }
-}
-
-/// The document `copy_verification`.
-#[derive(Debug, Serialize)]
-struct Verification {
-    ledger: String,
-    size: String,
-    operations: String,
-    log_root: String,
-    state_root: String,
-    checkpoint: json::Checkpoint,
-    #[serde(flatten)]
-    covered: Covered,
-    warnings: Vec<String>,
 }
 
 pub(crate) fn describe(verified: &Verified) -> String {
@@ -258,15 +230,6 @@ pub(crate) async fn verify(
 }
 
 pub(crate) fn show_verified(session: &Session, verified: &Verified) -> Result<Exit, CliError> {
-    let document = Verification {
-        ledger: session.ledger_name.clone(),
-        size: verified.size.to_string(),
-        operations: verified.operations.to_string(),
-        log_root: verified.log_root.to_string(),
-        state_root: verified.state_root.to_string(),
-        checkpoint: json::Checkpoint::of(&verified.checkpoint),
-        covered: Covered::of(&verified.coverage),
-        warnings: verified.warnings.clone(),
-    };
+    let document = json::about("ledger", &session.ledger_name, verified);
     session.output.result("copy_verification", &document, |_| format!("{}\n", describe(verified)))
 }

@@ -37,6 +37,14 @@ pub fn optional_text<S: Serializer>(value: &Option<impl Display>, serializer: S)
     value.as_ref().map(Text).serialize(serializer)
 }
 
+/// Writes a list of values, each as [`Text`].
+pub fn texts<S: Serializer>(
+    values: impl IntoIterator<Item: Display>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(values.into_iter().map(Text))
+}
+
 /// Seconds with milliseconds, as a JSON document gives them: `4.213`.
 pub fn seconds_exact(duration: Duration) -> String {
     format!("{}.{:03}", duration.as_secs(), duration.subsec_millis())

@@ -3,6 +3,7 @@
 mod admission;
 mod archive;
 mod artifacts;
+mod choice;
 mod embedded_policy;
 mod encryption;
 mod format;
@@ -21,6 +22,7 @@ mod write;
 pub(crate) use admission::AdmissionArgs;
 pub(crate) use archive::ArchiveArgs;
 pub(crate) use artifacts::{ArtifactArgs, RecordArgs, hash_named, parse_attribute, parse_key_id};
+pub(crate) use choice::one_of;
 pub(crate) use embedded_policy::EmbeddedPolicyArgs;
 pub(crate) use encryption::{ConversionArgs, IdentityArgs, RecipientArgs};
 pub(crate) use format::{OutputFormat, RowFormat};

@@ -137,20 +137,7 @@ enum Command {
 /// The document `audit`, at the end of `audit --once`.
 #[derive(Debug, Serialize)]
 struct Document {
-    ledgers: Vec<Audited>,
-}
-
-#[derive(Debug, Serialize)]
-struct Audited {
-    ledger: String,
-    size: String,
-    log_root: String,
-    /// How many signatures of authors and administrators this run verified; `null` if it could not check them.
-    signatures: Option<String>,
-    /// The final size if the audit ended at a drop. Entries from `size` on were not recomputed.
-    dropped_at: Option<String>,
-    /// The log index from which a dropped ledger lacks some or all checks.
-    unaudited_from: Option<String>,
+    ledgers: Vec<AuditedLedger>,
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
@@ -232,10 +219,10 @@ async fn audit(global: &Global, session: &Session, args: &Args) -> Result<Exit, 
         () = serving => return Err(CliError::other("the HTTP server has stopped")),
         done = service.run(report) => done.map_err(|error| stopped(global, error))?,
     };
-    let document = Document { ledgers: done.iter().map(audited_ledger).collect() };
+    let document = Document { ledgers: done };
     session.output.result("audit", &document, table)?;
     lookup?;
-    require_complete(args, &done)
+    require_complete(args, &document.ledgers)
 }
 
 fn require_complete(args: &Args, done: &[AuditedLedger]) -> Result<Exit, CliError> {
@@ -328,31 +315,19 @@ fn not_carried_over(global: &Global, error: SuccessionError) -> CliError {
     }
 }
 
-fn audited_ledger(audited: &AuditedLedger) -> Audited {
-    let AuditedLedger { name, followed, signatures, dropped_at, unaudited_from } = audited;
-    Audited {
-        ledger: name.to_string(),
-        size: followed.size.to_string(),
-        log_root: followed.root.to_string(),
-        signatures: signatures.map(|count| count.to_string()),
-        dropped_at: dropped_at.map(|size| size.to_string()),
-        unaudited_from: unaudited_from.map(|index| index.to_string()),
-    }
-}
-
 fn table(document: &Document) -> String {
     let mut table = Table::new(["LEDGER", "SIZE", "LOG ROOT", "SIGNATURES VERIFIED"]);
     for audited in &document.ledgers {
         table.row([
-            &audited.ledger,
-            &audited.size,
-            &audited.log_root,
-            audited.signatures.as_deref().unwrap_or("not checked"),
+            audited.name.as_str(),
+            &audited.followed.size.to_string(),
+            &audited.followed.root.to_string(),
+            &audited.signatures.map_or_else(|| "not checked".to_owned(), |count| count.to_string()),
         ]);
     }
     let notes = document.ledgers.iter().filter_map(|audited| {
-        let size = audited.unaudited_from.as_ref()?;
-        Some(format!("{} was dropped, and is not audited beyond size {size}\n", audited.ledger))
+        let size = audited.unaudited_from?;
+        Some(format!("{} was dropped, and is not audited beyond size {size}\n", audited.name))
     });
     let notes: String = notes.collect();
     let conclusion = match notes.is_empty() && document.ledgers.iter().all(|it| it.signatures.is_some()) {

@@ -2,10 +2,14 @@
 //!
 //! [`quorate_bench`] generates the load. Trust is kept in memory: a benchmark does not change the trust store.
 
+use std::io::Write as _;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Subcommand;
-use quorate_bench::{Error, Failed, Failures, Measurement, Target};
+use quorate_base::files::{self, Readers};
+use quorate_base::time::clock::Stopwatch;
+use quorate_bench::{Config, Error, Failed, Failures, Measurement, Target};
 use quorate_client::{Client, MemoryTrust};
 
 use crate::args::Global;
@@ -14,7 +18,6 @@ use crate::output::time;
 use crate::session::{Session, client_builder, online};
 
 mod args;
-mod document;
 mod live;
 mod report;
 mod sweep;
@@ -22,8 +25,7 @@ mod sweep;
 mod tests;
 
 use args::{SweepArgs, WorkloadArgs};
-use document::{Bench, BenchSweep};
-use quorate_base::time::clock::Stopwatch;
+use sweep::Sweep;
 
 /// Measure the throughput and latency of a cluster
 #[derive(Debug, clap::Args)]
@@ -61,35 +63,39 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
 }
 
 async fn one(global: &Global, session: &Session, args: &WorkloadArgs) -> Result<Exit, CliError> {
-    let target = prepare(global, session, args).await?;
-    let (document, measurement) = measure(session, &target, args).await?;
-    session.output.result("bench", &document, report::table)?;
-    Ok(conclude(session, &measurement))
+    let config = args.config(&session.ledger_name, session.verify)?;
+    let target = prepare(global, session, args, &config).await?;
+    let run = target.run(&config, live::printer(session.output, config.warm_up)).await?;
+    session.output.result("bench", &run, report::table)?;
+    Ok(conclude(session, &run.measurement))
 }
 
 async fn sweep(global: &Global, session: &Session, args: &SweepArgs) -> Result<Exit, CliError> {
-    let all = args.runs()?;
-    let chart = args.chart.as_deref().map(sweep::ChartFile::create).transpose()?;
-    let target = prepare(global, session, &args.workload).await?;
-    let (mut runs, mut measurements, mut worst) = (Vec::new(), Vec::new(), Exit::Done);
-    for (number, workload) in all.iter().enumerate() {
-        session.output.hint(&format!("run {} of {}", number + 1, all.len()));
-        let (document, measurement) = measure(session, &target, workload).await?;
-        runs.push(document);
-        // Here, a larger exit code is a worse one.
-        worst = std::cmp::max_by_key(worst, conclude(session, &measurement), |exit| exit.code());
-        measurements.push(measurement);
-    }
-    let sweep = BenchSweep {
-        ledger: session.ledger_name.clone(),
-        over: args.over(),
-        chart: args.chart.as_ref().map(|path| path.display().to_string()),
-        runs,
+    let base = args.workload.config(&session.ledger_name, session.verify)?;
+    let configs = args.runs(&base)?;
+    // The file is created first, so that a wrong path does not waste minutes.
+    let create = |path: &PathBuf| {
+        files::options(Readers::Everyone)
+            .truncate(true)
+            .open(path)
+            .map_err(CliError::io("create the chart", path))
     };
-    if let Some(chart) = chart {
-        chart.write(&sweep, &measurements)?;
+    let chart_file = args.chart.as_ref().map(create).transpose()?;
+    let target = prepare(global, session, &args.workload, &base).await?;
+    let chart = args.chart.as_ref().map(|path| path.display().to_string());
+    let mut sweep = Sweep { ledger: base.ledger, over: args.over(), chart, runs: Vec::new() };
+    let mut worst = Exit::Done;
+    for (number, config) in configs.iter().enumerate() {
+        session.output.hint(&format!("run {} of {}", number + 1, configs.len()));
+        let run = target.run(config, live::printer(session.output, config.warm_up)).await?;
+        // Here, a larger exit code is a worse one.
+        worst = std::cmp::max_by_key(worst, conclude(session, &run.measurement), |exit| exit.code());
+        sweep.runs.push(run);
     }
-    session.output.result("bench_sweep", &sweep, sweep::table)?;
+    if let Some((mut file, path)) = chart_file.zip(args.chart.as_ref()) {
+        file.write_all(sweep.chart().svg().as_bytes()).map_err(CliError::io("write the chart", path))?;
+    }
+    session.output.result("bench_sweep", &sweep, Sweep::table)?;
     Ok(worst)
 }
 
@@ -98,37 +104,25 @@ async fn prepare<'a>(
     global: &Global,
     session: &'a Session,
     args: &WorkloadArgs,
+    config: &Config,
 ) -> Result<Target<'a>, CliError> {
-    args.check(session.verify)?;
-    let target =
-        Target::new(&session.client, clients(global, args)?, &session.ledger_name, args.ledgers()).await?;
-    if let Some(loaded) = args.loaded().filter(|loaded| !loaded.no_load) {
+    let target = Target::new(&session.client, clients(global, config)?, config).await?;
+    if let Some(keys) = args.keys_to_load() {
         let watch = Stopwatch::start();
-        target.load(&args.config(session.verify)).await?;
-        let seconds = time::seconds(watch.elapsed());
-        session.output.hint(&format!("{} keys written in {seconds}", loaded.keys));
+        target.load(config).await?;
+        session.output.hint(&format!("{keys} keys written in {}", time::seconds(watch.elapsed())));
     }
     Ok(target)
 }
 
-async fn measure(
-    session: &Session,
-    target: &Target<'_>,
-    args: &WorkloadArgs,
-) -> Result<(Bench, Measurement), CliError> {
-    let config = args.config(session.verify);
-    let measurement = target.run(&config, live::printer(session.output, config.warm_up)).await?;
-    Ok((report::document(&session.ledger_name, args, session.verify, &measurement), measurement))
-}
-
 /// Clients with connections of their own. Each starts with another node, so that reads are spread.
-fn clients(global: &Global, args: &WorkloadArgs) -> Result<Vec<Client>, CliError> {
+fn clients(global: &Global, config: &Config) -> Result<Vec<Client>, CliError> {
     let mut settings = global.settings()?;
     let mut clients = Vec::new();
-    for _ in 0..args.load().connections {
+    for _ in 0..config.connections {
         let builder = client_builder(global, &settings)?.trust(Arc::new(MemoryTrust::new()));
-        let builder = if args.streams() { builder } else { builder.single_commits() };
-        let builder = if args.shares() { builder } else { builder.single_gets() };
+        let builder = if config.streamed { builder } else { builder.single_commits() };
+        let builder = if config.shared { builder } else { builder.single_gets() };
         clients.push(builder.build()?);
         settings.endpoints.rotate_left(1);
     }

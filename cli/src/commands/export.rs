@@ -10,8 +10,7 @@ use quorate_range::{End, Format, Streams, Summary};
 use crate::args::{ArchiveArgs, Global, RowFormat, TimeRangeArgs, TrailArgs};
 use crate::error::{CliError, Exit};
 use crate::membership;
-use crate::output::range::{self, Document};
-use crate::output::text;
+use crate::output::{range, text};
 use crate::process::StopSignal;
 use crate::session::{Session, reading};
 use crate::termination::on_termination;
@@ -121,10 +120,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
 
 fn report(session: &Session, args: &Args, proof: &Path, summary: &Summary) -> Result<Exit, CliError> {
     let output = session.output;
-    output.result("range", &Document::of(&args.out, proof, summary), |document| {
-        document.table("exported", summary)
-    })?;
-    if let Some(ledger) = range::unended_ledger(summary) {
+    range::show(output, (&args.out, proof), summary, "exported", "")?;
+    if let Some(ledger) = summary.unended_ledger() {
         output.warn(&format!(
             "ledger {ledger} was only just rotated, so its end is not proven yet, and the range is open; export it again \
              in two minutes"

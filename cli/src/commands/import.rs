@@ -10,12 +10,10 @@ use std::sync::{Mutex, PoisonError};
 use indicatif::ProgressBar;
 use quorate_import::{Error, ErrorKind, Event, Options, Report, Source};
 
-use self::report::Document;
 use crate::args::Global;
 use crate::error::{CliError, Exit};
-use crate::output::{Output, text};
+use crate::output::{Output, json, text};
 use crate::session::online;
-use quorate_base::time::clock::Stopwatch;
 
 /// Import data from immudb, Amazon QLDB, CSV or JSON lines into a ledger
 #[derive(Debug, clap::Args)]
@@ -61,7 +59,6 @@ fn parse_name(text: &str) -> Result<String, &'static str> {
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     online(global, async |session| {
-        let stopwatch = Stopwatch::start();
         let source = match &args.kind {
             Kind::Immudb(args) => Source::Immudb(args.options()?),
             Kind::Csv(args) => Source::Csv(args.table.options(), args.dialect()),
@@ -77,8 +74,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             printer(session.output),
         )
         .await?;
-        let document = Document::new(&session.ledger_name, args.dry_run, &report, stopwatch.elapsed());
-        session.output.result("import", &document, report::table)?;
+        let document = json::about("ledger", &session.ledger_name, &report);
+        session.output.result("import", &document, |_| report::table(&session.ledger_name, &report))?;
         require_complete(session.output, &args.kind, &report)
     })
 }

@@ -3,18 +3,16 @@
 use std::time::Duration;
 
 use quorate_context::parse_nonzero_duration;
-use quorate_mirror::{Error, Mirror, Server, Source, Target, Updated};
-use serde::Serialize;
+use quorate_mirror::{Error, Mirror, Server, Target, Updated};
 
 use crate::args::{ArchiveArgs, Global};
-use crate::copy::{self, Covered, SourceArgs};
+use crate::copy::{self, SourceArgs};
 use crate::error::{CliError, Exit};
 use crate::output::{json, text};
 use crate::process::StopSignal;
 use crate::session::{Session, reading};
 
 const DEFAULT_SCHEMA: &str = "quorate";
-const RECONNECT_PAUSE: Duration = Duration::from_secs(1);
 
 /// Keep a verified copy of a ledger or a trail in PostgreSQL
 #[derive(clap::Args)]
@@ -62,16 +60,6 @@ impl std::fmt::Debug for Args {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Args").finish_non_exhaustive()
     }
-}
-
-/// The document `mirror`.
-#[derive(Debug, Serialize)]
-struct Document {
-    ledger: String,
-    operations: String,
-    checkpoint: json::Checkpoint,
-    #[serde(flatten)]
-    covered: Covered,
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
@@ -125,18 +113,19 @@ async fn work(session: &Session, args: &Args, target: &Target) -> Result<Exit, C
         return Ok(Exit::Done);
     }
     session.output.hint("following the ledger; Ctrl-C stops");
-    follow(session, target, mirror, source, args.interval).await
+    let report = |news: Result<Updated, Error>| match news {
+        Ok(updated) => show(session, &updated),
+        Err(error) => {
+            session.output.warn(&format!("{}; retrying", CliError::from(error).full_message()));
+            Ok(())
+        }
+    };
+    match mirror.follow(target, source, args.interval, report).await? {}
 }
 
 fn show(session: &Session, updated: &Updated) -> Result<(), CliError> {
     copy::warn_of_erased(session, updated);
-    let document = Document {
-        ledger: session.ledger_name.clone(),
-        operations: updated.operations.to_string(),
-        checkpoint: json::Checkpoint::of(&updated.checkpoint),
-        covered: Covered::of(&updated.coverage),
-    };
-    session.output.event("mirror", &document, |_| {
+    session.output.event("mirror", &json::about("ledger", &session.ledger_name, updated), |_| {
         let added = text::count(usize::try_from(updated.operations).unwrap_or(usize::MAX), "operation");
         let (origin, certified) =
             (&updated.checkpoint.checkpoint().origin, text::certified_by(&updated.checkpoint));
@@ -150,47 +139,4 @@ fn show(session: &Session, updated: &Updated) -> Result<(), CliError> {
             ),
         }
     })
-}
-
-async fn follow(
-    session: &Session,
-    target: &Target,
-    mirror: Mirror,
-    mut source: Source,
-    interval: Duration,
-) -> Result<Exit, CliError> {
-    let (mut open, mut held_erased) = (Some(mirror), false);
-    let mut last_failure = String::new();
-    loop {
-        let was_connected = open.is_some();
-        let ledgers = source.trail.members().len();
-        tokio::time::sleep(if was_connected { interval } else { RECONNECT_PAUSE }).await;
-        let attempt = async {
-            let mut mirror = match open.take() {
-                Some(mirror) => mirror,
-                None => Mirror::open(target).await?,
-            };
-            let updated = mirror.update_trail(&mut source, &|_, _| {}).await?;
-            Ok::<_, Error>((mirror, updated))
-        };
-        match attempt.await {
-            Ok((mirror, updated)) => {
-                let was_rotated = source.trail.members().len() > ledgers;
-                if !was_connected || was_rotated || updated.holds_erased != held_erased {
-                    show(session, &updated)?;
-                }
-                (open, held_erased) = (Some(mirror), updated.holds_erased);
-            }
-            Err(error) if !error.is_outage() => return Err(error.into()),
-            Err(error) => {
-                // The database may fail for another reason when it is back, such as a new CA. The cluster's errors always differ.
-                let is_database = !matches!(error, Error::Client(_));
-                let message = CliError::from(error).full_message();
-                if was_connected || (is_database && message != last_failure) {
-                    session.output.warn(&format!("{message}; retrying"));
-                }
-                last_failure = message;
-            }
-        }
-    }
 }

@@ -1,6 +1,9 @@
 //! For golden tests: documents are compared to the byte. A change there is a change of what programs rely on (see `json`).
 
 use quorate_client::report::{Attribute, Cosignature};
+use quorate_client::{CertifiedCheckpoint, Hash, Policy, SignedNote, TreeSize};
+use quorate_core::key::{CosignerKey, LogKey};
+use quorate_core::name::Origin;
 use serde::Serialize;
 
 use super::json::{Artifact, Bytes, Checkpoint, Item, document};
@@ -51,6 +54,27 @@ pub(crate) fn checkpoint() -> Checkpoint {
             Cosignature { name: "acme/0a1b2c3d/node/3".into(), time: "2026-11-23T00:35:46Z".into() },
         ],
     }
+}
+
+/// A genuine checkpoint that is shown as [`CHECKPOINT`], and the policy that certifies it.
+pub(crate) fn certified() -> (Policy, CertifiedCheckpoint) {
+    let origin = Origin::parse("acme/0a1b2c3d/default").unwrap();
+    let log = LogKey::derive(&[9; 32], &origin);
+    let signed = quorate_client::Checkpoint {
+        origin: origin.to_string(),
+        size: TreeSize::new(26),
+        root: Hash::new([0xab; 32]),
+    };
+    let mut note = SignedNote::new(signed.clone());
+    note.add(log.sign(&signed));
+    let cosigners = [(1, 1_795_394_145), (3, 1_795_394_146)].map(|(node, time)| {
+        let key = CosignerKey::from_seed(&format!("acme/0a1b2c3d/node/{node}"), &[node; 32]).unwrap();
+        note.add(key.cosign(&signed, time).unwrap().to_line());
+        key.verifier().clone()
+    });
+    let policy = Policy::majority(log.verifier(), &cosigners).unwrap();
+    let certified = policy.certify(note).unwrap();
+    (policy, certified)
 }
 
 pub(crate) const CHECKPOINT: &str = concat!(

@@ -15,6 +15,8 @@ use quorate_core::checkpoint::Checkpoint;
 use quorate_core::hash::Hash;
 use quorate_core::policy::{Policy, PolicyError};
 use quorate_core::position::TreeSize;
+use quorate_core::report::text;
+use serde::Serialize;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, MissedTickBehavior};
 
@@ -67,9 +69,11 @@ pub struct Submitted {
 }
 
 /// How far an audit came that ended normally.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Followed {
+    #[serde(serialize_with = "text")]
     pub size: TreeSize,
+    #[serde(rename = "log_root", serialize_with = "text")]
     pub root: Hash,
 }
 

@@ -23,8 +23,10 @@ use quorate_client::files::{FileError, create_directory};
 use quorate_client::{Client, Error, Ledger, LogIndex, Policy, ReadOptions};
 use quorate_core::key::VerifierKey;
 use quorate_core::name::LedgerName;
+use quorate_core::report::{optional_text, text};
 use quorate_sigstore::Log;
 use quorate_trail::Trail;
+use serde::Serialize;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
@@ -110,16 +112,21 @@ pub enum Event<'a> {
 }
 
 /// A ledger in which the audit found nothing wrong.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize)]
 pub struct AuditedLedger {
+    #[serde(rename = "ledger", serialize_with = "text")]
     pub name: LedgerName,
     /// The size and the root that were recomputed.
+    #[serde(flatten)]
     pub followed: Followed,
     /// The number of author signatures that this run verified, or `None` if it could not check them.
+    #[serde(serialize_with = "optional_text")]
     pub signatures: Option<u64>,
     /// The final size, if the audit ended because the ledger was dropped. It may be larger than the recomputed one.
+    #[serde(serialize_with = "optional_text")]
     pub dropped_at: Option<u64>,
     /// The log index from which a dropped ledger lacks some or all checks.
+    #[serde(serialize_with = "optional_text")]
     pub unaudited_from: Option<u64>,
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_client::{ReadOptions, Wait};
+use quorate_client::Wait;
 
 use crate::choice::Distribution;
 use crate::error::Error;
@@ -11,8 +11,20 @@ use crate::keys::{KeySpace, Order};
 /// The parameters of a run.
 #[derive(Debug, Clone)]
 pub struct Config {
+    /// What the report calls the workload.
+    pub name: &'static str,
+    /// The ledger under load.
+    pub ledger: String,
+    /// Spreads the load over this many ledgers instead, named `LEDGER-1`, `LEDGER-2` and so on. They are created if necessary.
+    pub ledgers: Option<u32>,
     /// What each call does.
     pub call: Call,
+    /// The number of connections to each node, which the clients share.
+    pub connections: u32,
+    /// Whether concurrent transactions share a stream. Otherwise each is a call.
+    pub streamed: bool,
+    /// Whether concurrent gets share a call.
+    pub shared: bool,
     /// The number of concurrent calls. In an open loop, this is the maximum.
     pub clients: u32,
     /// Operations per second of an open loop, or `None` for a closed loop.
@@ -27,8 +39,8 @@ pub struct Config {
     pub order: Order,
     /// The length of a value. Values are random, so they cannot be compressed.
     pub value_bytes: usize,
-    /// The options of every read.
-    pub read: ReadOptions,
+    /// Whether responses are verified. For writes, `wait` decides that.
+    pub verified: bool,
     /// When a write is complete.
     pub wait: Wait,
     /// How long to run before measuring.
@@ -77,6 +89,8 @@ impl Config {
     pub fn validate(&self) -> Result<(), Error> {
         match (self.call, self.keys.map(|keys| keys.count)) {
             _ if self.clients == 0 => Err(Error::OutOfRange("clients")),
+            _ if self.connections == 0 => Err(Error::OutOfRange("connections")),
+            _ if self.ledgers == Some(0) => Err(Error::OutOfRange("ledgers")),
             _ if self.rate == Some(0) => Err(Error::OutOfRange("rate")),
             (Call::Put(0) | Call::Scan(0) | Call::Mixed(101..), _) => Err(Error::OutOfRange("call")),
             (_, Some(0)) => Err(Error::OutOfRange("keys")),
@@ -84,6 +98,15 @@ impl Config {
                 Err(Error::TooFewKeys { keys, batch })
             }
             _ => self.key_space().map(drop),
+        }
+    }
+
+    /// `certified` or `committed`; `None` if the workload writes nothing.
+    pub const fn wait_word(&self) -> Option<&'static str> {
+        match (self.call, self.wait) {
+            (Call::Get | Call::Scan(_), _) => None,
+            (_, Wait::Certified) => Some("certified"),
+            (_, Wait::Committed) => Some("committed"),
         }
     }
 

@@ -1,6 +1,7 @@
 //! The keys of a benchmark: a prefix and a number, spread over the key space; and random bytes.
 
 use rand::{Rng as _, SeedableRng as _};
+use serde::Serialize;
 
 use crate::error::Error;
 
@@ -10,7 +11,8 @@ const MAX_DIGITS: usize = 16;
 const MIX: [u64; 3] = [0x9e37_79b9_7f4a_7c15, 0xbf58_476d_1ce4_e5b9, 0x94d0_49bb_1331_11eb];
 
 /// How the keys of consecutive numbers are ordered.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Order {
     /// Anywhere in the key space.
     Random,

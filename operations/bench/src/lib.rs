@@ -1,4 +1,4 @@
-//! A load generator for Quorate clusters: [`Target::run`] takes a [`Config`] and returns a [`Measurement`].
+//! A load generator for Quorate clusters: [`Target::run`] takes a [`Config`] and returns a [`Report`].
 //!
 //! In a closed loop, each client sends its next call when the previous one has completed and been verified. With
 //! [`Config::rate`] the loop is open: calls are due on a fixed schedule and their latency is measured from that time, which
@@ -13,7 +13,7 @@
 //! workload            the calls
 //! loops, schedule     when calls are sent
 //! recording           counters and histograms, shared by all clients
-//! measurement         the results
+//! measurement, report the results
 //! target              a whole run
 //! chart               several runs as SVG
 //! ```
@@ -27,6 +27,7 @@ mod keys;
 mod loops;
 mod measurement;
 mod recording;
+mod report;
 mod schedule;
 mod target;
 mod workload;
@@ -38,4 +39,5 @@ pub use error::Error;
 pub use keys::Order;
 pub use measurement::{Measurement, NodeUsage, Progress, Quantiles, Summary};
 pub use recording::{Failed, Failures};
+pub use report::Report;
 pub use target::Target;

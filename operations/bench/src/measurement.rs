@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
+use quorate_core::report::{optional_text, text};
+use serde::Serialize;
 
 use crate::recording::{Failed, Failures, Recent, Recording, Tally};
 
@@ -26,45 +28,59 @@ pub struct Measurement {
 }
 
 /// The throughput and latency of a group of calls. Rates are rounded down.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Default, Serialize)]
 pub struct Summary {
     /// The number of calls.
+    #[serde(skip)]
     pub calls: u64,
     /// The number of values that were written or read.
+    #[serde(serialize_with = "text")]
     pub operations: u64,
     /// Throughput in calls.
+    #[serde(skip)]
     pub calls_per_second: u64,
     /// Throughput in values.
+    #[serde(serialize_with = "text")]
     pub operations_per_second: u64,
     /// `None` if there was no call.
     pub latency_us: Option<Quantiles>,
 }
 
 /// Quantiles, accurate to three significant digits.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Default, Serialize)]
 #[expect(missing_docs, reason = "the fields are named after their percentiles")]
 pub struct Quantiles {
+    #[serde(serialize_with = "text")]
     pub p50: u64,
+    #[serde(serialize_with = "text")]
     pub p90: u64,
+    #[serde(serialize_with = "text")]
     pub p99: u64,
+    #[serde(serialize_with = "text")]
     pub p99_9: u64,
+    #[serde(serialize_with = "text")]
     pub max: u64,
 }
 
 /// The resources that a node used. A field is `None` if the node did not respond.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize)]
 pub struct NodeUsage {
     /// The address of the node.
     pub endpoint: String,
     /// The id of the node.
+    #[serde(serialize_with = "optional_text")]
     pub node: Option<u64>,
     /// Resident memory at the end of the warm-up.
+    #[serde(serialize_with = "optional_text")]
     pub memory_bytes_before: Option<u64>,
     /// Resident memory at the end of the run.
+    #[serde(serialize_with = "optional_text")]
     pub memory_bytes_after: Option<u64>,
     /// Bytes written to disk in between. Unknown if the node restarted.
+    #[serde(serialize_with = "optional_text")]
     pub written_bytes: Option<u64>,
     /// The same, divided by the number of operations.
+    #[serde(serialize_with = "optional_text")]
     pub written_bytes_per_operation: Option<u64>,
 }
 

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use quorate_client::{Error, Outcome};
+use quorate_core::report::text;
+use serde::Serialize;
 
 /// Significant digits of latencies.
 const DIGITS: u8 = 3;
@@ -54,19 +56,25 @@ pub(crate) struct Tally {
 }
 
 /// Calls that failed, by what that means.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct Failures {
     /// Nothing was done: the cluster was busy or unreachable until the call timed out.
+    #[serde(serialize_with = "text")]
     pub refused: u64,
     /// No answer in time: it may have been done.
+    #[serde(rename = "unknown_outcome", serialize_with = "text")]
     pub unknown: u64,
     /// The answer failed verification.
+    #[serde(serialize_with = "text")]
     pub untrusted: u64,
     /// The cluster refused it.
+    #[serde(serialize_with = "text")]
     pub rejected: u64,
     /// There was nothing to read.
+    #[serde(serialize_with = "text")]
     pub absent: u64,
     /// Any other error.
+    #[serde(serialize_with = "text")]
     pub other: u64,
 }
 

@@ -13,6 +13,7 @@ use crate::error::Error;
 use crate::loops;
 use crate::measurement::{Measurement, Progress, Usage};
 use crate::recording::{Recorder, Window};
+use crate::report::Report;
 use crate::schedule::Schedule;
 use crate::workload::Workload;
 
@@ -30,30 +31,20 @@ pub struct Target<'a> {
 }
 
 impl<'a> Target<'a> {
-    /// Prepares to send load through `connections`. Status requests use `control`, so that they do not queue behind the load.
-    ///
-    /// With a number of `ledgers`, the load is spread over `LEDGER-1`, `LEDGER-2` and so on, which are created if necessary.
-    ///
-    /// # Errors
-    /// If there is no connection or no ledger, or a ledger cannot be created.
-    pub async fn new(
-        control: &'a Client,
-        connections: Vec<Client>,
-        ledger: &str,
-        ledgers: Option<u32>,
-    ) -> Result<Self, Error> {
-        let names = ledger_names(ledger, ledgers);
-        if connections.is_empty() {
+    /// Prepares to send load to the ledgers of `config`, through one client for each of [`Config::connections`]. Status requests use
+    /// `control`, so that they do not queue behind the load.
+    pub async fn new(control: &'a Client, connections: Vec<Client>, config: &Config) -> Result<Self, Error> {
+        config.validate()?;
+        if connections.len() != config.connections as usize {
             return Err(Error::OutOfRange("connections"));
         }
-        match ledgers {
-            Some(0) => return Err(Error::OutOfRange("ledgers")),
-            Some(_) => create_missing(control, &names).await?,
-            None => {}
+        let names = ledger_names(&config.ledger, config.ledgers);
+        let is_spread = config.ledgers.is_some();
+        if is_spread {
+            create_missing(control, &names).await?;
         }
         let handles =
             |client: &Client| names.iter().map(|name| client.ledger(name.as_str()).single_ledger()).collect();
-        let is_spread = ledgers.is_some();
         let ledgers: Vec<Arc<[Ledger]>> = connections.iter().map(handles).collect();
         // Each connection reads a ledger's key from the registry once. With many ledgers, that would last into the measurement.
         for some in ledgers.iter().filter(|_| is_spread).flat_map(|handles| handles.chunks(LOOKUPS_AT_ONCE)) {
@@ -78,7 +69,7 @@ impl<'a> Target<'a> {
     ///
     /// # Errors
     /// If the configuration is invalid, or the load generator itself fails.
-    pub async fn run(&self, config: &Config, progress: impl FnMut(Progress)) -> Result<Measurement, Error> {
+    pub async fn run(&self, config: &Config, progress: impl FnMut(Progress)) -> Result<Report, Error> {
         let window = Window { from: config.warm_up, to: config.warm_up.saturating_add(config.duration) };
         let recorder = Arc::new(Recorder::new(window));
         let workload = Workload::new(config)?;
@@ -107,7 +98,8 @@ impl<'a> Target<'a> {
         for client in &self.connections {
             client.flush().await?;
         }
-        Ok(Measurement::new(recorder.recording(), config.duration, &before, &after))
+        let measurement = Measurement::new(recorder.recording(), config.duration, &before, &after);
+        Ok(Report { config: config.clone(), measurement })
     }
 }
 

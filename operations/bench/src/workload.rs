@@ -41,7 +41,8 @@ impl Workload {
             // Without a number of keys, every run writes keys that no other run has written.
             None => Choice::new_from(new_rng()?.next_u64()),
         };
-        let Config { call, value_bytes, read, wait, .. } = *config;
+        let Config { call, value_bytes, wait, .. } = *config;
+        let read = if config.verified { ReadOptions::new() } else { ReadOptions::new().unverified() };
         Ok(Self { call, keys: Arc::new(config.key_space()?), choice, value_bytes, read, wait })
     }
 

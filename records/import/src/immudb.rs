@@ -8,6 +8,7 @@ mod flaw;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
 mod proof;
+mod settings;
 mod wire;
 
 use std::collections::HashMap;
@@ -21,9 +22,10 @@ use quorate_client::{Hash, Micros, PutOptions};
 pub use reqwest::Url;
 use x509_parser::prelude::{FromDer as _, SubjectPublicKeyInfo, parse_x509_pem};
 
+pub use self::connection::Server;
 use self::connection::{Connection, Failure};
-pub use self::connection::{Server, loopback_addresses};
 use self::flaw::Flaw;
+pub use self::settings::Settings;
 use self::wire::{
     EntriesSpec, ONLY_DIGEST, RAW_VALUE, State, Tx, TxEntry, TxList, TxScanRequest, VerifiableTx,
     VerifiableTxRequest,

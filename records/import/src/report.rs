@@ -2,11 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
-use bytes::Bytes;
+use quorate_client::report::Checkpoint;
 use quorate_client::{CertifiedCheckpoint, Committed};
 use quorate_core::display;
-use serde::{Deserialize, Serialize};
+use quorate_core::report::{Bytes, Text, seconds_exact};
+use serde::ser::SerializeMap as _;
+use serde::{Deserialize, Serialize, Serializer};
 
 use crate::error::Error;
 use crate::source::{Entry, Survey};
@@ -21,7 +24,7 @@ const ACCOUNTED_FOR: [&str; 2] = ["repeated", "removed_from_ledger"];
 const PREVIEWED: usize = 5;
 
 /// An entry as it would be stored.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize)]
 pub struct Preview {
     /// The key, with its prefix.
     pub key: Bytes,
@@ -29,13 +32,17 @@ pub struct Preview {
     pub value: Option<Bytes>,
 }
 
-/// The result of an import that has reached the end of its source.
+/// The result of an import that has reached the end of its source, and the document `import`.
 #[derive(Debug, Clone)]
 pub struct Report {
     /// What the source contains, and how it was checked.
     pub survey: Survey,
     /// The name of the cursor in the ledger. A table with unique keys has none.
     pub name: Option<String>,
+    /// Whether nothing was to be written.
+    pub dry_run: bool,
+    /// How long the import took.
+    pub elapsed: Duration,
     /// The entries of the source, including those that earlier runs imported.
     pub counts: Counts,
     /// The number of entries that this run wrote, or would have written in a dry run.
@@ -50,6 +57,40 @@ pub struct Report {
     pub omissions: Vec<String>,
     /// The revisions that the source has redacted and the ledger still holds, each with the command that erases it.
     pub unerased: Vec<String>,
+}
+
+impl Report {
+    /// The number of entries that earlier runs had written.
+    pub const fn already_there(&self) -> usize {
+        self.counts.entries().saturating_sub(self.written)
+    }
+}
+
+impl Serialize for Report {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Self { survey, counts, .. } = self;
+        let left_out = counts.left_out.iter().map(|(what, count)| (what, Text(count)));
+        let mut map = serializer.serialize_map(None)?;
+        map.serialize_entry("source", survey.kind)?;
+        map.serialize_entry("name", &self.name)?;
+        map.serialize_entry("dry_run", &self.dry_run)?;
+        map.serialize_entry("units", survey.units)?;
+        map.serialize_entry("first", &Text(survey.first))?;
+        map.serialize_entry("last", &Text(survey.last))?;
+        map.serialize_entry("digests", &BTreeMap::from_iter(survey.digests.clone()))?;
+        map.serialize_entry("checked", &survey.checked)?;
+        map.serialize_entry("unverified", &Text(survey.unverified))?;
+        map.serialize_entry("values", &Text(counts.values))?;
+        map.serialize_entry("deletes", &Text(counts.deletes))?;
+        map.serialize_entry("left_out", &BTreeMap::from_iter(left_out))?;
+        map.serialize_entry("already_there", &Text(self.already_there()))?;
+        map.serialize_entry("written", &Text(self.written))?;
+        map.serialize_entry("transactions", &Text(self.transactions))?;
+        map.serialize_entry("seconds", &seconds_exact(self.elapsed))?;
+        map.serialize_entry("checkpoint", &self.checkpoint.as_deref().map(Checkpoint::of))?;
+        map.serialize_entry("preview", &self.preview)?;
+        map.end()
+    }
 }
 
 /// The entries of a source, by type.
@@ -111,7 +152,7 @@ impl Tally {
             Entry::LeftOut(what) => return self.counts.leave_out(what, 1),
         };
         if let Some(preview) = self.preview.as_mut().filter(|preview| preview.len() < PREVIEWED) {
-            preview.push(Preview { key: key.clone(), value: value.cloned() });
+            preview.push(Preview { key: Bytes::of(key), value: value.map(|value| Bytes::of(value)) });
         }
     }
 
@@ -128,7 +169,7 @@ impl Tally {
         Error::Incomplete { written: self.written, source: Box::new(error) }
     }
 
-    pub(crate) fn into_report(self, survey: Survey, name: Option<String>) -> Report {
+    pub(crate) fn into_report(self, survey: Survey, name: Option<String>, elapsed: Duration) -> Report {
         let Self { counts, written, transactions, checkpoint, preview, mut omissions, unerased, .. } = self;
         let omitted = counts.left_out.iter().filter(|(what, _)| !ACCOUNTED_FOR.contains(&what.as_str()));
         omissions.extend(omitted.map(|(what, count)| {
@@ -137,6 +178,8 @@ impl Tally {
         Report {
             survey,
             name,
+            dry_run: preview.is_some(),
+            elapsed,
             counts,
             written,
             transactions,

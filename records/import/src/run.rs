@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use quorate_base::time::clock::Stopwatch;
 use quorate_client::{CheckpointOptions, Client, Ledger};
 use tokio::task::spawn_blocking;
 
@@ -50,6 +51,7 @@ pub async fn import(
     options: &Options,
     observer: impl Fn(Event<'_>) + Send + Sync + 'static,
 ) -> Result<Report, Error> {
+    let stopwatch = Stopwatch::start();
     let observer = Arc::new(observer);
     // Checking a source may take minutes, so a wrong ledger is reported first.
     ledger.checkpoint(CheckpointOptions::latest()).await?;
@@ -82,7 +84,7 @@ pub async fn import(
     let closed = spawn_blocking(move || source.close()).await.map_err(Error::other);
     let name = result.and_then(|name| closed.map(|()| name)).map_err(|error| tally.explain(error))?;
     tally.warnings(limit.is_some()).iter().for_each(|warning| observer(Event::Warning(warning)));
-    Ok(tally.into_report(survey, name))
+    Ok(tally.into_report(survey, name, stopwatch.elapsed()))
 }
 
 fn open(source: &Source, target: Target<'_>, observer: Observer<'_>) -> Result<Arc<dyn Reader>, Error> {

@@ -21,6 +21,7 @@ mod continuity;
 mod database;
 mod documents;
 mod error;
+mod follow;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
 mod impact;

@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use quorate_client::report::as_time;
 use quorate_client::{CertifiedCheckpoint, Ledger, Micros, ReadOptions};
 use quorate_core::name::LedgerName;
 use quorate_trail::{Member, Trail, names};
+use serde::Serialize;
 
 use crate::error::Error;
 use crate::status::Inventory;
@@ -20,11 +22,12 @@ pub struct Source {
 }
 
 /// The ledgers that a result covers.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize)]
 pub struct Coverage {
     /// Their names, oldest first.
     pub ledgers: Vec<String>,
     /// When the first of them began, if [`Source::since`] leaves out earlier ones.
+    #[serde(serialize_with = "as_time")]
     pub starts_at: Option<Micros>,
 }
 

@@ -10,8 +10,11 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use quorate_base::time::clock::Stopwatch;
+use quorate_client::report::as_checkpoint;
 use quorate_client::{CertifiedCheckpoint, Ledger, LogIndex};
+use quorate_core::report::text;
 use quorate_trail::Member;
+use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
@@ -32,19 +35,24 @@ const ERASURE_PAUSE: Duration = Duration::from_millis(500);
 const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 const CONCURRENT_CHECKS: usize = 16;
 
-/// The result of an update.
-#[derive(Debug, Clone)]
+/// The result of an update, and the document `mirror`.
+#[derive(Debug, Clone, Serialize)]
 pub struct Updated {
+    /// The number of operations that were added.
+    #[serde(serialize_with = "text")]
+    pub operations: u64,
     /// The checkpoint of the newest ledger, which the copy now equals. If that ledger was dropped and its archive was not needed,
     /// this is a checkpoint of `_system`, which records its final root.
+    #[serde(serialize_with = "as_checkpoint")]
     pub checkpoint: Arc<CertifiedCheckpoint>,
-    /// The number of operations that were added.
-    pub operations: u64,
     /// Whether erased values remain in the SQLite file because another process is reading it. The next update tries again.
+    #[serde(skip)]
     pub holds_erased: bool,
     /// The ledgers that are now complete.
+    #[serde(flatten)]
     pub coverage: Coverage,
     /// The ledgers before those of which the copy has only a part, because their archives cannot be read.
+    #[serde(skip)]
     pub unfinished: Vec<String>,
 }
 

@@ -15,13 +15,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use quorate_client::report::as_checkpoint;
 use quorate_client::{CertifiedCheckpoint, Checkpoint, Hash, Ledger, LogIndex, OpKind, TreeSize};
 use quorate_core::answer::{Contents, Meta};
 use quorate_core::entry::{Leaf, Operation, TransactionLeaf, meta_digest};
 use quorate_core::hash::leaf_hash;
+use quorate_core::report::text;
 use quorate_core::state_tree::{self, SortedBuilder, branch_hash};
 use quorate_core::tree::Frontier;
 use quorate_trail::Erasures;
+use serde::Serialize;
 
 use crate::cell::Cell;
 use crate::database::Database;
@@ -35,21 +38,27 @@ use crate::source::{Coverage, Source};
 use crate::status::{Inventory, Status};
 use crate::{continuity, migration, stand_ins};
 
-/// A copy that passed verification.
-#[derive(Debug, Clone)]
+/// A copy that passed verification, and the document `copy_verification`.
+#[derive(Debug, Clone, Serialize)]
 pub struct Verified {
     /// The number of leaves that the copy has of its newest ledger. The ledger may have grown since.
+    #[serde(serialize_with = "text")]
     pub size: TreeSize,
+    /// The number of operations in the copy.
+    #[serde(serialize_with = "text")]
+    pub operations: u64,
     /// The log root at that size.
+    #[serde(serialize_with = "text")]
     pub log_root: Hash,
     /// The state root at that size.
+    #[serde(serialize_with = "text")]
     pub state_root: Hash,
-    /// The number of operations in the copy.
-    pub operations: u64,
     /// The checkpoint of which that ledger's leaves are a prefix. If they are all of a dropped ledger, this is a checkpoint of
     /// `_system`, which records its final root.
+    #[serde(serialize_with = "as_checkpoint")]
     pub checkpoint: Arc<CertifiedCheckpoint>,
     /// The ledgers that the copy has without a gap.
+    #[serde(flatten)]
     pub coverage: Coverage,
     /// What may mislead a reader although the rows are genuine.
     pub warnings: Vec<String>,

@@ -9,13 +9,12 @@ use quorate_archive::Writer;
 use quorate_archive_s3::Location;
 use quorate_client::{BackupReport, Client, MemoryTrust};
 use quorate_context::Context;
-use serde::Serialize;
 
 use super::destination::{self, COMPLETE_IT};
 use super::follow;
 use crate::args::{Global, IdentityArgs, RecipientArgs};
 use crate::error::{CliError, Exit};
-use crate::output::json::Checkpoint;
+use crate::output::json::about;
 use crate::output::{Table, text};
 use crate::session::{Session, client_builder, with_archives};
 
@@ -77,30 +76,6 @@ pub(super) struct Args {
     recipients: RecipientArgs,
 }
 
-/// The document `backup`.
-#[derive(Debug, Serialize)]
-struct Document {
-    directory: String,
-    cluster: String,
-    /// Whether it was added to an earlier backup.
-    incremental: bool,
-    /// Leaves that were added.
-    added: String,
-    /// Values that were in the backup, and were erased in the cluster since.
-    erased: String,
-    ledgers: Vec<Ledger>,
-    /// The dropped ledgers that it holds too.
-    dropped: Vec<String>,
-}
-
-#[derive(Debug, Serialize)]
-struct Ledger {
-    ledger: String,
-    added: String,
-    #[serde(flatten)]
-    checkpoint: Checkpoint,
-}
-
 pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let archives = Archives::default().decrypt_with(args.identities.read()?);
     let archives = args.archive.iter().cloned().fold(archives, Archives::at);
@@ -132,30 +107,15 @@ async fn create(
     let writer = Writer::open_for(storage, client.cluster(), recipients)?;
     let bar = session.output.progress_bar("backing up", 0);
     let epochs = backup::epoch_proofs(&session.client, session.trust.as_ref()).await?;
-    let Backup { published, ledgers, dropped, lacking } =
-        backup::create(&client, writer, epochs, show_progress(&bar)).await?;
+    let backup = backup::create(&client, writer, epochs, show_progress(&bar)).await?;
     bar.finish_and_clear();
     destination::report(
         session,
-        BackupReport { destination: args.to.to_string(), added: published.added, encrypted },
+        BackupReport { destination: args.to.to_string(), added: backup.published.added, encrypted },
     )
     .await;
-    let ledger = |copy: &LedgerCopy| Ledger {
-        ledger: copy.name.to_string(),
-        added: copy.added.to_string(),
-        checkpoint: Checkpoint::of(&copy.certified),
-    };
-    let document = Document {
-        directory: args.to.to_string(),
-        cluster: client.cluster().to_string(),
-        incremental: published.continued,
-        added: published.added.to_string(),
-        erased: published.erased.to_string(),
-        ledgers: ledgers.iter().map(ledger).collect(),
-        dropped: dropped.iter().map(ToString::to_string).collect(),
-    };
-    session.output.result("backup", &document, table)?;
-    destination::warn_of(&lacking, session.output);
+    session.output.result("backup", &about("directory", &args.to, &backup), |_| table(&args.to, &backup))?;
+    destination::warn_of(&backup.lacking, session.output);
     session.output.hint("`quorate backup verify` checks all of it; keep a copy elsewhere");
     Ok(Exit::Done)
 }
@@ -244,41 +204,54 @@ async fn client_of(
     Ok(client_builder(global, &settings)?.trust(Arc::new(MemoryTrust::new())).archives(archives).build()?)
 }
 
-fn table(document: &Document) -> String {
+fn table(directory: &Location, Backup { cluster, published, ledgers, dropped, .. }: &Backup) -> String {
     let mut rows = Table::new(["LEDGER", "ADDED", "LEAVES", "LOG ROOT"]);
-    for ledger in &document.ledgers {
-        rows.row([&ledger.ledger, &ledger.added, &ledger.checkpoint.size, &ledger.checkpoint.log_root]);
+    for LedgerCopy { name, added, certified, .. } in ledgers {
+        let checkpoint = certified.checkpoint();
+        rows.row([
+            name.as_str(),
+            &added.to_string(),
+            &checkpoint.size.to_string(),
+            &checkpoint.root.to_string(),
+        ]);
     }
-    let kind = if document.incremental { "added to the backup" } else { "backup" };
-    let erased = match document.erased.as_str() {
-        "0" => String::new(),
+    let kind = if published.continued { "added to the backup" } else { "backup" };
+    let erased = match published.erased {
+        0 => String::new(),
         erased => format!(", {erased} erased values removed"),
     };
-    let (cluster, directory, added) = (&document.cluster, &document.directory, &document.added);
-    let dropped = match document.dropped.len() {
+    let dropped = match dropped.len() {
         0 => String::new(),
         count => format!("and {}\n", text::count(count, "dropped ledger")),
     };
-    format!("{kind} of {cluster} in {directory}: {added} leaves{erased}\n\n{rows}{dropped}")
+    format!("{kind} of {cluster} in {directory}: {} leaves{erased}\n\n{rows}{dropped}", published.added)
 }
 
 #[cfg(test)]
 mod tests {
+    use quorate_core::name::{ClusterOrigin, LedgerName};
+
     use super::*;
-    use crate::output::golden::{CHECKPOINT, checkpoint, compact};
+    use crate::output::golden::{CHECKPOINT, certified, compact};
 
     #[test]
     fn the_document_keeps_its_form() {
-        let ledger = Ledger { ledger: "default".into(), added: "3".into(), checkpoint: checkpoint() };
-        let document = Document {
-            directory: "/b".into(),
-            cluster: "a/0a1b2c3d".into(),
-            incremental: true,
-            added: "3".into(),
-            erased: "0".into(),
-            ledgers: vec![ledger],
-            dropped: vec!["old".into()],
+        let name = |name| LedgerName::new(name).unwrap();
+        let (policy, certified) = certified();
+        let ledger = LedgerCopy {
+            name: name("default"),
+            added: 3,
+            certified: certified.into(),
+            policy: policy.into(),
         };
+        let backup = Backup {
+            cluster: ClusterOrigin::parse("a/0a1b2c3d").unwrap(),
+            published: quorate_archive::Published { continued: true, added: 3, erased: 0 },
+            ledgers: vec![ledger],
+            dropped: [name("old")].into(),
+            lacking: Vec::new(),
+        };
+        let document = about("directory", "/b", backup);
         let expected = format!(
             r#"{{"schema": 1,"kind": "backup","directory": "/b","cluster": "a/0a1b2c3d","incremental": true,"added": "3","erased": "0","ledgers": [{{"ledger": "default","added": "3",{CHECKPOINT}}}],"dropped": ["old"]}}"#
         );

@@ -1,6 +1,5 @@
 //! `quorate backup reconcile`: reapplies the refusals that a restore has lost.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -10,7 +9,6 @@ use quorate_archive::{Archive, Folder};
 use quorate_archive_s3::Location;
 use quorate_context::policy_files;
 use quorate_core::policy::Policy;
-use serde::Serialize;
 
 use crate::args::{Global, IdentityArgs};
 use crate::confirm::ask_yes;
@@ -61,37 +59,6 @@ pub(super) struct Args {
     identities: IdentityArgs,
 }
 
-/// The document `reconciled`.
-#[derive(Debug, Serialize)]
-struct Document {
-    source: String,
-    dry_run: bool,
-    changed: bool,
-    ledgers: Vec<LedgerDocument>,
-    revoked: Vec<String>,
-    manual: Vec<String>,
-}
-
-#[derive(Debug, Serialize)]
-struct LedgerDocument {
-    ledger: String,
-    lost_from: String,
-    lost_to: String,
-    erased: BTreeMap<String, usize>,
-    withdrawn: Vec<Withdrawal>,
-    unapproved: Vec<String>,
-    ended_exceptions: usize,
-    signers: Vec<String>,
-    lost_documents: usize,
-}
-
-#[derive(Debug, Serialize)]
-struct Withdrawal {
-    name: String,
-    status: &'static str,
-    reason: String,
-}
-
 impl From<ReconcileError> for CliError {
     fn from(error: ReconcileError) -> Self {
         match error {
@@ -121,25 +88,25 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let _cleanup = on_termination(move || drop(std::fs::remove_dir_all(&copy)))?;
     let source = args.open(global, &old_policy, work.path())?;
     let archives = Archives::default().decrypt_with(args.identities.read()?);
-    let (changes, dry_run) = with_archives(global, archives, async |session| {
+    let changes = with_archives(global, archives, async |session| {
         let lost = Reconciliation::read(&session.client, &source, &old_policy, &args.except_authors).await?;
         drop(work);
-        let planned = lost.apply(true).await?;
-        if args.dry_run || planned.writes_nothing() {
-            return Ok((planned, args.dry_run));
+        let mut planned = lost.apply(true).await?;
+        if args.dry_run || !planned.changed {
+            planned.dry_run = args.dry_run;
+            return Ok(planned);
         }
-        let plan = Document::of(&source, planned, true).text();
+        let plan = table(&planned);
         if !args.yes && !ask_yes(output, &format!("{plan}Erasures cannot be undone. Make these changes?"))? {
             return Err(CliError::usage(
                 "nothing was changed",
                 "review the changes with --dry-run, and confirm them with --yes",
             ));
         }
-        Ok((lost.apply(false).await?, false))
+        Ok(lost.apply(false).await?)
     })?;
-    let document = Document::of(&source, changes, dry_run);
-    output.result("reconciled", &document, Document::text)?;
-    Ok(if document.manual.is_empty() { Exit::Done } else { Exit::Error })
+    output.result("reconciled", &changes, table)?;
+    Ok(if changes.manual.is_empty() { Exit::Done } else { Exit::Error })
 }
 
 impl Args {
@@ -181,101 +148,61 @@ fn survivor(_: &Global, _: &Path, _: &Policy, _: &Path) -> Result<Archive, CliEr
     Err(crate::client_only::unavailable("backup reconcile with a node's directory"))
 }
 
-impl Document {
-    fn of(source: &Archive, changes: Changes, dry_run: bool) -> Self {
-        Self {
-            source: source.manifest().cluster.to_string(),
-            dry_run,
-            changed: !changes.writes_nothing(),
-            ledgers: changes.ledgers.into_iter().map(LedgerDocument::from).collect(),
-            revoked: changes.revoked,
-            manual: changes.manual,
-        }
+fn table(changes: &Changes) -> String {
+    let mut lines = Vec::new();
+    for ledger in &changes.ledgers {
+        lines.push(format!(
+            "ledger {}: the restore lost log indexes {} to {}",
+            ledger.ledger, ledger.lost_from, ledger.lost_to
+        ));
+        add_ledger(&mut lines, ledger);
     }
-
-    fn text(&self) -> String {
-        let mut lines = Vec::new();
-        for ledger in &self.ledgers {
-            lines.push(format!(
-                "ledger {}: the restore lost log indexes {} to {}",
-                ledger.ledger, ledger.lost_from, ledger.lost_to
-            ));
-            ledger.add_lines(&mut lines);
-        }
-        if !self.revoked.is_empty() {
-            lines.push("access:".to_owned());
-            add_some(&mut lines, self.revoked.iter().map(|what| format!("revoke {what}")));
-        }
-        lines.push(match (self.changed, self.dry_run) {
-            (false, _) => format!(
-                "nothing to change: this source of {} has no refusal that can be reapplied",
-                self.source
-            ),
-            (true, true) => "these changes have not been made".to_owned(),
-            (true, false) => "these changes have been made".to_owned(),
-        });
-        if !self.manual.is_empty() {
-            lines.push("left for you to do:".to_owned());
-            add_some(&mut lines, self.manual.iter().cloned());
-        } else if !self.dry_run {
-            lines.push("next: reconcile any other source, then run `quorate backup accept`".to_owned());
-        }
-        lines.iter().map(|line| format!("{}\n", text::line(line))).collect()
+    if !changes.revoked.is_empty() {
+        lines.push("access:".to_owned());
+        add_some(&mut lines, changes.revoked.iter().map(|what| format!("revoke {what}")));
     }
+    lines.push(match (changes.changed, changes.dry_run) {
+        (false, _) => format!(
+            "nothing to change: this source of {} has no refusal that can be reapplied",
+            changes.source
+        ),
+        (true, true) => "these changes have not been made".to_owned(),
+        (true, false) => "these changes have been made".to_owned(),
+    });
+    if !changes.manual.is_empty() {
+        lines.push("left for you to do:".to_owned());
+        add_some(&mut lines, changes.manual.iter().cloned());
+    } else if !changes.dry_run {
+        lines.push("next: reconcile any other source, then run `quorate backup accept`".to_owned());
+    }
+    lines.iter().map(|line| format!("{}\n", text::line(line))).collect()
 }
 
-impl From<LedgerChanges> for LedgerDocument {
-    fn from(changes: LedgerChanges) -> Self {
-        let ranges = changes.artifacts.ranges.into_iter().map(|it| Withdrawal {
-            name: it.range.to_string(),
-            status: it.status.word(),
-            reason: format!("the advisory {} covered it", it.advisory),
-        });
-        let withdrawn = changes.artifacts.withdrawn.into_iter();
-        Self {
-            ledger: changes.ledger,
-            lost_from: changes.lost.start.to_string(),
-            lost_to: changes.lost.end.saturating_sub(1).to_string(),
-            erased: changes.erased,
-            withdrawn: withdrawn
-                .map(|it| Withdrawal { name: it.artifact.name, status: it.status.word(), reason: it.reason })
-                .chain(ranges)
-                .collect(),
-            unapproved: changes.artifacts.unapproved.iter().map(ToString::to_string).collect(),
-            ended_exceptions: changes.artifacts.ended_exceptions,
-            signers: changes.signers,
-            lost_documents: changes.artifacts.lost_documents,
-        }
+fn add_ledger(lines: &mut Vec<String>, ledger: &LedgerChanges) {
+    let erased = |(author, count): (&String, &usize)| {
+        format!("erase {} that {author} had erased", text::count(*count, "value"))
+    };
+    add_some(lines, ledger.erased.iter().map(erased));
+    add_some(
+        lines,
+        ledger.withdrawn.iter().map(|it| format!("record {} as {}: {}", it.name, it.status, it.reason)),
+    );
+    add_some(
+        lines,
+        ledger.unapproved.iter().map(|key| format!("delete the record of {key}, whose approval had ended")),
+    );
+    add_some(lines, ledger.signers.iter().cloned());
+    if ledger.ended_exceptions > 0 {
+        lines.push(format!(
+            "  end {} that had been ended or changed",
+            text::count(ledger.ended_exceptions, "exception")
+        ));
     }
-}
-
-impl LedgerDocument {
-    fn add_lines(&self, lines: &mut Vec<String>) {
-        let erased = |(author, count): (&String, &usize)| {
-            format!("erase {} that {author} had erased", text::count(*count, "value"))
-        };
-        add_some(lines, self.erased.iter().map(erased));
-        add_some(
-            lines,
-            self.withdrawn.iter().map(|it| format!("record {} as {}: {}", it.name, it.status, it.reason)),
-        );
-        add_some(
-            lines,
-            self.unapproved.iter().map(|key| format!("delete the record of {key}, whose approval had ended")),
-        );
-        add_some(lines, self.signers.iter().cloned());
-        if self.ended_exceptions > 0 {
-            lines.push(format!(
-                "  end {} that had been ended or changed",
-                text::count(self.ended_exceptions, "exception")
-            ));
-        }
-        if self.lost_documents > 0 {
-            lines.push(format!(
+    if ledger.lost_documents > 0 {
+        lines.push(format!(
                 "  SBOMs and attestations that stay lost: {}; store them again, so that later untrusts find their components",
-                self.lost_documents
+                ledger.lost_documents
             ));
-        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use quorate_admin::backup::{Archives, Rebuilt, RestoredArchive, restore_archives};
+use quorate_admin::backup::{Archives, RestoredArchive, restore_archives};
 use quorate_archive_s3::Location;
 use serde::Serialize;
 
@@ -42,34 +42,7 @@ pub(super) struct Args {
 /// The document `restored_archives`.
 #[derive(Debug, Serialize)]
 struct Document {
-    archives: Vec<Archive>,
-}
-
-#[derive(Debug, Serialize)]
-struct Archive {
-    ledger: String,
-    archive: String,
-    /// Whether that is the location which the cluster has recorded.
-    recorded: bool,
-    /// `written`, `present` or `failed`.
-    state: &'static str,
-    reason: Option<String>,
-}
-
-impl Archive {
-    fn of(restored: &RestoredArchive) -> Self {
-        Self {
-            ledger: restored.ledger.clone(),
-            archive: restored.location.to_string(),
-            recorded: restored.is_recorded,
-            state: match restored.result {
-                Ok(Rebuilt::Written) => "written",
-                Ok(Rebuilt::Present) => "present",
-                Err(_) => "failed",
-            },
-            reason: restored.result.as_ref().err().map(ToString::to_string),
-        }
-    }
+    archives: Vec<RestoredArchive>,
 }
 
 pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
@@ -84,9 +57,9 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             restore_archives(&session.client, (&args.out, &args.work_dir), recipients.as_ref(), on_ledger)
                 .await;
         spinner.finish_and_clear();
-        let document = Document { archives: restored?.iter().map(Archive::of).collect() };
+        let document = Document { archives: restored? };
         session.output.result("restored_archives", &document, table)?;
-        if document.archives.iter().any(|archive| !archive.recorded) {
+        if document.archives.iter().any(|archive| !archive.is_recorded) {
             session.output.hint(&format!(
                 "some archives are not at their recorded locations: read them with --archive {}",
                 args.out
@@ -103,8 +76,8 @@ fn table(Document { archives }: &Document) -> String {
     }
     let mut rows = Table::new(["LEDGER", "STATE", "ARCHIVE"]);
     let mut failures = String::new();
-    for Archive { ledger, archive, state, reason, .. } in archives {
-        rows.row([ledger, *state, &text::line(archive)]);
+    for RestoredArchive { ledger, location, state, reason, .. } in archives {
+        rows.row([ledger, *state, &text::line(&location.to_string())]);
         if let Some(reason) = reason {
             failures += &format!("ledger {ledger}: {}\n", text::line(reason));
         }
@@ -119,10 +92,10 @@ mod tests {
 
     #[test]
     fn the_document_keeps_its_form() {
-        let archive = Archive {
+        let archive = RestoredArchive {
             ledger: "a".into(),
-            archive: "/a".into(),
-            recorded: true,
+            location: "/a".parse().unwrap(),
+            is_recorded: true,
             state: "written",
             reason: None,
         };

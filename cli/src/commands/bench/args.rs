@@ -4,10 +4,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Subcommand;
-use quorate_bench::{Call, Config, Distribution, Keys};
-use quorate_client::{ReadOptions, Wait};
+use quorate_bench::{Call, Config, Distribution, Keys, Order};
+use quorate_client::Wait;
 
-use crate::args::{WaitFor, parse_duration, parse_nonzero_duration};
+use crate::args::{WaitFor, one_of, parse_duration, parse_nonzero_duration};
 use crate::error::CliError;
 
 /// Number of keys to read from.
@@ -39,11 +39,11 @@ pub(super) struct SweepArgs {
         required_unless_present = "over_rates",
         conflicts_with = "over_rates"
     )]
-    pub(super) over_clients: Vec<u32>,
+    over_clients: Vec<u32>,
 
     /// Run once for each of these rates, in operations per second
     #[arg(long, value_name = "N,…", value_delimiter = ',', value_parser = clap::value_parser!(u64).range(1..=MAX_RATE))]
-    pub(super) over_rates: Vec<u64>,
+    over_rates: Vec<u64>,
 
     /// Write a chart of throughput and latency to this file (SVG)
     #[arg(long, value_name = "FILE")]
@@ -76,23 +76,24 @@ pub(super) struct Load {
 
     /// Start this many operations per second, regardless of latency [default: each client waits for its response]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=MAX_RATE))]
-    pub(super) rate: Option<u64>,
+    rate: Option<u64>,
 
     /// Number of connections to each node, shared by all clients
     #[arg(long, value_name = "N", default_value = "4", value_parser = clap::value_parser!(u32).range(1..))]
-    pub(super) connections: u32,
+    connections: u32,
 
     /// Value size; values are random and therefore incompressible
     #[arg(long, value_name = "BYTES", default_value = "256")]
-    pub(super) value_bytes: usize,
+    value_bytes: usize,
 
     /// Key size, including the prefix
     #[arg(long, value_name = "BYTES", default_value = "16")]
-    pub(super) key_bytes: usize,
+    key_bytes: usize,
 
     /// Order in which new keys are written
     #[arg(long, value_name = "ORDER", default_value = "random")]
-    pub(super) order: Order,
+    #[arg(value_parser = one_of(&[("random", Order::Random), ("ascending", Order::Ascending)]))]
+    order: Order,
 
     /// Key distribution over --keys: sequential, uniform, zipf or zipf:THETA [default: uniform, or sequential for put]
     #[arg(long, value_name = "HOW")]
@@ -100,15 +101,15 @@ pub(super) struct Load {
 
     /// Prefix of every key
     #[arg(long, value_name = "PREFIX", default_value = "bench/")]
-    pub(super) prefix: String,
+    prefix: String,
 
     /// Duration of the measurement
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_nonzero_duration)]
-    pub(super) duration: Duration,
+    duration: Duration,
 
     /// Duration of the warm-up before the measurement
     #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = parse_duration)]
-    pub(super) warm_up: Duration,
+    warm_up: Duration,
 }
 
 #[derive(Debug, Clone, clap::Args)]
@@ -143,11 +144,11 @@ pub(super) struct PutArgs {
 pub(super) struct Loaded {
     /// Number of distinct keys, which are loaded before the run
     #[arg(long, value_name = "N", default_value_t = DEFAULT_KEYS, value_parser = clap::value_parser!(u64).range(1..))]
-    pub(super) keys: u64,
+    keys: u64,
 
     /// Skip loading the keys, because an earlier run with the same key and value options has loaded them
     #[arg(long)]
-    pub(super) no_load: bool,
+    no_load: bool,
 }
 
 #[derive(Debug, Clone, clap::Args)]
@@ -193,207 +194,79 @@ pub(super) struct ScanArgs {
     page: u32,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub(super) enum Order {
-    // Anywhere in the key space.
-    Random,
-    // Each after the one before.
-    Ascending,
-}
-
-impl Order {
-    /// Its name on the command line.
-    pub(super) const fn word(self) -> &'static str {
-        match self {
-            Self::Random => "random",
-            Self::Ascending => "ascending",
-        }
-    }
-}
-
-impl Load {
-    /// Concurrent calls; in an open loop, the maximum.
-    pub(super) fn clients(&self) -> u32 {
-        self.clients.unwrap_or(if self.rate.is_some() { OPEN_CLIENTS } else { CLIENTS })
-    }
-}
-
 impl WorkloadArgs {
-    pub(super) const fn load(&self) -> &Load {
+    /// The options of every workload, and those of one that reads.
+    const fn parts(&self) -> (&Load, Option<&Loaded>) {
         match self {
-            Self::Put(args) => &args.load,
-            Self::Get(args) | Self::VerifiedGet(args) => &args.load,
-            Self::Mixed(args) => &args.load,
-            Self::Scan(args) => &args.load,
+            Self::Put(args) => (&args.load, None),
+            Self::Get(GetArgs { load, loaded, .. })
+            | Self::VerifiedGet(GetArgs { load, loaded, .. })
+            | Self::Mixed(MixedArgs { load, loaded, .. })
+            | Self::Scan(ScanArgs { load, loaded, .. }) => (load, Some(loaded)),
         }
     }
 
-    const fn load_mut(&mut self) -> &mut Load {
-        match self {
-            Self::Put(args) => &mut args.load,
-            Self::Get(args) | Self::VerifiedGet(args) => &mut args.load,
-            Self::Mixed(args) => &mut args.load,
-            Self::Scan(args) => &mut args.load,
-        }
+    /// The number of keys to write before the first run.
+    pub(super) fn keys_to_load(&self) -> Option<u64> {
+        self.parts().1.filter(|loaded| !loaded.no_load).map(|loaded| loaded.keys)
     }
 
-    /// The same with another number of clients.
-    pub(super) fn with_clients(&self, clients: u32) -> Self {
-        let mut workload = self.clone();
-        workload.load_mut().clients = Some(clients);
-        workload
-    }
-
-    /// The same as an open loop at this rate.
-    pub(super) fn with_rate(&self, rate: u64) -> Self {
-        let mut workload = self.clone();
-        workload.load_mut().rate = Some(rate);
-        workload
-    }
-
-    /// Its name on the command line.
-    pub(super) const fn name(&self) -> &'static str {
-        match self {
-            Self::Put(_) => "put",
-            Self::Get(_) => "get",
-            Self::VerifiedGet(_) => "verified-get",
-            Self::Mixed(_) => "mixed",
-            Self::Scan(_) => "scan",
-        }
-    }
-
-    /// `None` if nothing is written.
-    pub(super) const fn wait(&self) -> Option<WaitFor> {
-        match self {
-            Self::Put(PutArgs { wait, .. }) | Self::Mixed(MixedArgs { wait, .. }) => Some(*wait),
-            Self::Get(_) | Self::VerifiedGet(_) | Self::Scan(_) => None,
-        }
-    }
-
-    /// Whether concurrent transactions share streams.
-    pub(super) const fn streams(&self) -> bool {
-        matches!(self, Self::Put(PutArgs { stream: true, .. }))
-    }
-
-    /// Whether concurrent gets share calls.
-    pub(super) const fn shares(&self) -> bool {
-        matches!(self, Self::Get(args) | Self::VerifiedGet(args) if args.share)
-    }
-
-    /// Operations in one transaction; 1 for reads.
-    pub(super) const fn batch(&self) -> u32 {
-        match self {
-            Self::Put(args) => args.batch,
-            Self::Get(_) | Self::VerifiedGet(_) | Self::Mixed(_) | Self::Scan(_) => 1,
-        }
-    }
-
-    /// Keys of a page, for scans.
-    pub(super) const fn page(&self) -> Option<u32> {
-        match self {
-            Self::Scan(args) => Some(args.page),
-            Self::Put(_) | Self::Get(_) | Self::VerifiedGet(_) | Self::Mixed(_) => None,
-        }
-    }
-
-    /// The percentage of reads, for a mixed workload.
-    pub(super) const fn reads(&self) -> Option<u8> {
-        match self {
-            Self::Mixed(args) => Some(args.reads),
-            Self::Put(_) | Self::Get(_) | Self::VerifiedGet(_) | Self::Scan(_) => None,
-        }
-    }
-
-    /// Number of different keys; `None` if every key is new.
-    pub(super) fn keys(&self) -> Option<u64> {
-        match self {
-            Self::Put(args) => args.keys,
-            _ => self.loaded().map(|loaded| loaded.keys),
-        }
-    }
-
-    /// Number of ledgers; `None`: only the session's.
-    pub(super) const fn ledgers(&self) -> Option<u32> {
-        match self {
-            Self::Put(args) => args.ledgers,
-            Self::Get(_) | Self::VerifiedGet(_) | Self::Mixed(_) | Self::Scan(_) => None,
-        }
-    }
-
-    /// The keys of a workload that reads.
-    pub(super) const fn loaded(&self) -> Option<&Loaded> {
-        match self {
-            Self::Put(_) => None,
-            Self::Get(args) | Self::VerifiedGet(args) => Some(&args.loaded),
-            Self::Mixed(args) => Some(&args.loaded),
-            Self::Scan(args) => Some(&args.loaded),
-        }
-    }
-
-    /// How keys are chosen; `None` if every key is new.
-    pub(super) fn distribution(&self) -> Option<Distribution> {
-        self.keys()?;
-        let usual =
-            if matches!(self, Self::Put(_)) { Distribution::Sequential } else { Distribution::Uniform };
-        Some(self.load().distribution.unwrap_or(usual))
-    }
-
-    /// Whether answers are verified; `verify` is the setting of the session.
-    pub(super) const fn verifies(&self, verify: bool) -> bool {
-        match self {
-            Self::Put(args) => matches!(args.wait, WaitFor::Certified),
-            Self::Get(_) => false,
-            Self::VerifiedGet(_) | Self::Mixed(_) | Self::Scan(_) => verify,
-        }
-    }
-
-    /// Checks what clap cannot.
-    pub(super) fn check(&self, verify: bool) -> Result<(), CliError> {
-        if self.load().distribution.is_some() && self.keys().is_none() {
+    /// `verify` is the setting of the session.
+    pub(super) fn config(&self, ledger: &str, verify: bool) -> Result<Config, CliError> {
+        let (load, loaded) = self.parts();
+        let keys = |count, usual| Keys { count, distribution: load.distribution.unwrap_or(usual) };
+        let base = Config {
+            name: "verified-get",
+            ledger: ledger.to_owned(),
+            ledgers: None,
+            call: Call::Get,
+            connections: load.connections,
+            streamed: false,
+            shared: false,
+            clients: load.clients.unwrap_or(if load.rate.is_some() { OPEN_CLIENTS } else { CLIENTS }),
+            rate: load.rate,
+            keys: loaded.map(|loaded| keys(loaded.keys, Distribution::Uniform)),
+            prefix: load.prefix.clone(),
+            key_bytes: load.key_bytes,
+            order: load.order,
+            value_bytes: load.value_bytes,
+            verified: verify,
+            wait: Wait::Certified,
+            warm_up: load.warm_up,
+            duration: load.duration,
+        };
+        let config = match self {
+            Self::Put(args) => Config {
+                name: "put",
+                ledgers: args.ledgers,
+                call: Call::Put(args.batch),
+                streamed: args.stream,
+                keys: args.keys.map(|count| keys(count, Distribution::Sequential)),
+                verified: matches!(args.wait, WaitFor::Certified),
+                wait: args.wait.into(),
+                ..base
+            },
+            Self::Get(args) => Config { name: "get", shared: args.share, verified: false, ..base },
+            Self::VerifiedGet(args) => Config { shared: args.share, ..base },
+            Self::Mixed(args) => {
+                Config { name: "mixed", call: Call::Mixed(args.reads), wait: args.wait.into(), ..base }
+            }
+            Self::Scan(args) => Config { name: "scan", call: Call::Scan(args.page), ..base },
+        };
+        if load.distribution.is_some() && config.keys.is_none() {
             return Err(CliError::usage(
                 "--distribution needs --keys: without it every key is new",
                 "give --keys too, or use --order",
             ));
         }
-        Ok(self.config(verify).validate()?)
-    }
-
-    pub(super) fn config(&self, verify: bool) -> Config {
-        let load = self.load();
-        Config {
-            call: match self {
-                Self::Put(args) => Call::Put(args.batch),
-                Self::Get(_) | Self::VerifiedGet(_) => Call::Get,
-                Self::Mixed(args) => Call::Mixed(args.reads),
-                Self::Scan(args) => Call::Scan(args.page),
-            },
-            clients: load.clients(),
-            rate: load.rate,
-            keys: self
-                .keys()
-                .zip(self.distribution())
-                .map(|(count, distribution)| Keys { count, distribution }),
-            prefix: load.prefix.clone(),
-            key_bytes: load.key_bytes,
-            order: match load.order {
-                Order::Random => quorate_bench::Order::Random,
-                Order::Ascending => quorate_bench::Order::Ascending,
-            },
-            value_bytes: load.value_bytes,
-            read: if self.verifies(verify) { ReadOptions::new() } else { ReadOptions::new().unverified() },
-            wait: self.wait().map_or(Wait::Certified, Wait::from),
-            warm_up: load.warm_up,
-            duration: load.duration,
-        }
+        config.validate()?;
+        Ok(config)
     }
 }
 
 impl SweepArgs {
-    /// The runs, in order.
-    ///
-    /// # Errors
-    /// If there are too many, or what they share says what they are to differ in.
-    pub(super) fn runs(&self) -> Result<Vec<WorkloadArgs>, CliError> {
+    /// The runs, in order. They differ from `base` in one number.
+    pub(super) fn runs(&self, base: &Config) -> Result<Vec<Config>, CliError> {
         let count = self.over_clients.len().max(self.over_rates.len());
         if count > MAX_RUNS {
             return Err(CliError::usage(
@@ -401,15 +274,17 @@ impl SweepArgs {
                 "give fewer numbers",
             ));
         }
-        let load = self.workload.load();
+        let (load, _) = self.workload.parts();
         if load.rate.is_some() || (load.clients.is_some() && !self.over_clients.is_empty()) {
             return Err(CliError::usage(
                 "the sweep sets --clients or --rate itself",
                 "leave that option out after the name of the workload",
             ));
         }
-        let clients = self.over_clients.iter().map(|clients| self.workload.with_clients(*clients));
-        Ok(clients.chain(self.over_rates.iter().map(|rate| self.workload.with_rate(*rate))).collect())
+        let closed = self.over_clients.iter().map(|&clients| Config { clients, ..base.clone() });
+        let clients = load.clients.unwrap_or(OPEN_CLIENTS);
+        let open = self.over_rates.iter().map(|&rate| Config { clients, rate: Some(rate), ..base.clone() });
+        Ok(closed.chain(open).collect())
     }
 
     /// What the runs differ in: `clients` or `rate`.

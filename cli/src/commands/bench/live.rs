@@ -5,8 +5,8 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressStyle};
 use quorate_bench::Progress;
 
-use super::report::millis;
-use crate::output::{Output, text};
+use super::report::{grouped, millis};
+use crate::output::Output;
 
 /// Shows the line on stderr if that is a terminal. The line is cleared when the function is dropped.
 pub(super) fn printer(output: Output, warm_up: Duration) -> impl FnMut(Progress) {
@@ -20,7 +20,7 @@ pub(super) fn printer(output: Output, warm_up: Duration) -> impl FnMut(Progress)
 fn line(progress: Progress, warm_up: Duration) -> String {
     let Progress { elapsed, operations_per_second, p99_us, errors } = progress;
     let phase = if elapsed < warm_up { "warm-up" } else { "measuring" };
-    let rate = text::thousands(usize::try_from(operations_per_second).unwrap_or(usize::MAX));
+    let rate = grouped(operations_per_second);
     let p99 = p99_us.map_or_else(|| "-".to_owned(), millis);
     format!("{phase:9} {:>4} s  {rate:>9} operations/s  p99 {p99:>9}  {errors} errors", elapsed.as_secs())
 }

@@ -1,89 +1,76 @@
-//! Runs that differ in one number, as a table and as a chart.
+//! Runs that differ in one number, as a document, a table and a chart.
 
-use std::fs::File;
-use std::io::Write as _;
-use std::path::{Path, PathBuf};
-
-use quorate_bench::Measurement;
 use quorate_bench::chart::{Chart, Point};
+use quorate_bench::{Config, Quantiles, Report};
+use serde::Serialize;
 
-use super::document::{Bench, BenchLatency, BenchSweep};
 use super::report::{self, grouped};
-use crate::error::CliError;
-use crate::output::Table;
+use crate::output::{Table, time};
 
-/// The file for the chart. It is created before anything is measured, so that a wrong path does not waste minutes.
-pub(super) struct ChartFile {
-    path: PathBuf,
-    file: File,
-}
-
-impl ChartFile {
-    pub(super) fn create(path: &Path) -> Result<Self, CliError> {
-        let file =
-            quorate_base::files::options(quorate_base::files::Readers::Everyone).truncate(true).open(path);
-        let file = file.map_err(CliError::io("create the chart", path))?;
-        Ok(Self { path: path.to_owned(), file })
-    }
-
-    pub(super) fn write(mut self, sweep: &BenchSweep, measurements: &[Measurement]) -> Result<(), CliError> {
-        let written = self.file.write_all(chart(sweep, measurements).svg().as_bytes());
-        written.map_err(CliError::io("write the chart", &self.path))
-    }
+/// The document `bench_sweep`.
+#[derive(Debug, Serialize)]
+pub(super) struct Sweep {
+    pub(super) ledger: String,
+    /// `clients` or `rate`.
+    pub(super) over: &'static str,
+    /// The file with the chart.
+    pub(super) chart: Option<String>,
+    pub(super) runs: Vec<Report>,
 }
 
 /// The number in which a run differs from the others.
-fn number<'a>(sweep: &BenchSweep, run: &'a Bench) -> &'a str {
-    match (&run.rate, sweep.over) {
-        (Some(rate), "rate") => rate,
-        _ => &run.clients,
-    }
+fn number(config: &Config) -> String {
+    grouped(config.rate.unwrap_or(config.clients.into()))
 }
 
-fn chart(sweep: &BenchSweep, measurements: &[Measurement]) -> Chart {
-    let point = |(run, measurement)| Point::new(grouped(number(sweep, run)), measurement);
-    let what = sweep.runs.first().map(setting).unwrap_or_default();
-    Chart {
-        title: format!("Throughput and latency: {}", what.0),
-        subtitle: format!("{}; the numbers at the points: {}", what.1, over(sweep)),
-        points: sweep.runs.iter().zip(measurements).filter_map(point).collect(),
+impl Sweep {
+    pub(super) fn chart(&self) -> Chart {
+        let (workload, sizes) = self.setting().unwrap_or_default();
+        let over = if self.over == "rate" { "operations due per second" } else { "clients" };
+        Chart {
+            title: format!("Throughput and latency: {workload}"),
+            subtitle: format!("{sizes}; the numbers at the points: {over}"),
+            points: self
+                .runs
+                .iter()
+                .filter_map(|run| Point::new(number(&run.config), &run.measurement))
+                .collect(),
+        }
     }
-}
 
-fn over(sweep: &BenchSweep) -> &'static str {
-    match sweep.over {
-        "rate" => "operations due per second",
-        _ => "clients",
+    /// What all runs have in common: the workload, and its sizes.
+    fn setting(&self) -> Option<(String, String)> {
+        let config = &self.runs.first()?.config;
+        let verified = if config.verified { "verified by the client" } else { "not verified" };
+        let seconds = time::seconds_exact(config.duration);
+        let sizes =
+            format!("{}, {}-byte values, {seconds} s a run", report::call(config), config.value_bytes);
+        Some((format!("{}, {verified}", report::workload(config)), sizes))
     }
-}
 
-/// What all runs have in common: the workload, and its sizes.
-fn setting(run: &Bench) -> (String, String) {
-    let wait = run.wait.map(|wait| format!(", {wait}")).unwrap_or_default();
-    let verified = if run.verified { ", verified by the client" } else { ", not verified" };
-    let call = report::call(run);
-    let sizes = format!("{call}, {}-byte values, {} s a run", run.value_bytes, run.seconds);
-    (format!("{}{wait}{verified}", run.workload), sizes)
-}
-
-pub(super) fn table(sweep: &BenchSweep) -> String {
-    let over = if sweep.over == "rate" { "RATE" } else { "CLIENTS" };
-    let mut table = Table::new([over, "OPERATIONS/S", "P50", "P99", "P99.9", "MAX", "ERRORS", "NOT SENT"]);
-    for run in &sweep.runs {
-        let latency = |of: fn(&BenchLatency) -> &String| {
-            run.latency_us.as_ref().map_or("-".to_owned(), |latency| format!("{} µs", grouped(of(latency))))
-        };
-        table.row([
-            &grouped(number(sweep, run)),
-            &grouped(&run.operations_per_second),
-            &latency(|latency| &latency.p50),
-            &latency(|latency| &latency.p99),
-            &latency(|latency| &latency.p99_9),
-            &latency(|latency| &latency.max),
-            &grouped(&run.errors),
-            &run.not_sent.as_deref().map_or("-".to_owned(), grouped),
-        ]);
+    pub(super) fn table(&self) -> String {
+        let over = if self.over == "rate" { "RATE" } else { "CLIENTS" };
+        let mut table =
+            Table::new([over, "OPERATIONS/S", "P50", "P99", "P99.9", "MAX", "ERRORS", "NOT SENT"]);
+        for Report { config, measurement } in &self.runs {
+            let latency = |of: fn(Quantiles) -> u64| {
+                measurement
+                    .total
+                    .latency_us
+                    .map_or("-".to_owned(), |latency| format!("{} µs", grouped(of(latency))))
+            };
+            table.row([
+                &number(config),
+                &grouped(measurement.total.operations_per_second),
+                &latency(|latency| latency.p50),
+                &latency(|latency| latency.p99),
+                &latency(|latency| latency.p99_9),
+                &latency(|latency| latency.max),
+                &grouped(measurement.failures.total()),
+                &config.rate.map_or("-".to_owned(), |_| grouped(measurement.not_sent)),
+            ]);
+        }
+        let (workload, sizes) = self.setting().unwrap_or_default();
+        format!("{workload}: {sizes}\n{table}")
     }
-    let what = sweep.runs.first().map(setting).unwrap_or_default();
-    format!("{}: {}\n{table}", what.0, what.1)
 }

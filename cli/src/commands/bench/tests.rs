@@ -1,14 +1,14 @@
 //! The arguments, the documents, the tables and the exit code.
 
-use quorate_bench::{Failed, Failures, Measurement, NodeUsage, Quantiles, Summary};
+use quorate_bench::{Config, Failed, Failures, Measurement, NodeUsage, Quantiles, Report, Summary};
+use serde_json::{Value, json};
 
 use super::args::{SweepArgs, WorkloadArgs};
-use super::document::{Bench, BenchFailures, BenchLatency, BenchNode, BenchPart, BenchSweep};
-use super::report::{document, table};
-use super::{Command, exit, summary, sweep};
-use crate::error::Exit;
+use super::report::table;
+use super::sweep::Sweep;
+use super::{Command, exit, summary};
+use crate::error::{CliError, Exit};
 use crate::output::golden::{compact, some};
-use crate::output::json;
 
 fn command(line: &str) -> Command {
     use clap::Parser as _;
@@ -34,26 +34,41 @@ fn sweep_args(line: &str) -> SweepArgs {
     }
 }
 
-fn report(line: &str, measurement: &Measurement) -> Bench {
-    document("default", &workload(line), true, measurement)
+fn config(line: &str) -> Result<Config, CliError> {
+    workload(line).config("default", true)
+}
+
+fn runs(line: &str) -> Result<Vec<Config>, CliError> {
+    let args = sweep_args(line);
+    args.runs(&args.workload.config("default", true)?)
+}
+
+fn report(line: &str, measurement: &Measurement) -> Report {
+    Report { config: config(line).unwrap(), measurement: measurement.clone() }
+}
+
+/// The fields of a document at these JSON pointers, which must exist.
+fn fields(report: &Report, pointers: &str) -> Value {
+    let document = json!(report);
+    pointers.split(' ').map(|pointer| document.pointer(pointer).unwrap().clone()).collect()
 }
 
 #[test]
 fn failures_are_reported_by_kind() {
     let failures = Failures { refused: 2, unknown: 1, absent: 1, other: 1, ..Failures::default() };
     let bench = report("put", &Measurement { failures, ..Measurement::default() });
-    let kinds = bench.failures;
-    assert_eq!([kinds.refused, kinds.unknown_outcome, kinds.absent, kinds.other], ["2", "1", "1", "1"]);
-    assert_eq!((bench.errors.as_str(), kinds.untrusted.as_str()), ("5", "0"));
+    let kinds = "/failures/refused /failures/unknown_outcome /failures/absent /failures/other";
+    assert_eq!(fields(&bench, kinds), json!(["2", "1", "1", "1"]));
+    assert_eq!(fields(&bench, "/errors /failures/untrusted"), json!(["5", "0"]));
 }
 
 #[test]
 fn only_an_open_loop_reports_unsent_calls() {
     let measurement = Measurement { not_sent: 1, ..Measurement::default() };
     let bench = report("put --rate 100", &measurement);
-    assert_eq!((bench.not_sent.as_deref(), bench.rate.as_deref()), (Some("1"), Some("100")));
+    assert_eq!(fields(&bench, "/not_sent /rate"), json!(["1", "100"]));
     assert!(table(&bench).contains("1 calls not sent\n"), "{}", table(&bench));
-    assert_eq!(report("put", &measurement).not_sent, None);
+    assert_eq!(fields(&report("put", &measurement), "/not_sent"), json!([null]));
 }
 
 #[test]
@@ -61,9 +76,8 @@ fn only_a_mixed_workload_reports_reads_and_writes_separately() {
     let mut measurement = Measurement::default();
     (measurement.reads.operations, measurement.writes.operations_per_second) = (500, 50);
     let mixed = report("mixed", &measurement);
-    assert_eq!(mixed.reads.unwrap().operations, "500");
-    assert_eq!(mixed.writes.unwrap().operations_per_second, "50");
-    assert!(report("put", &measurement).writes.is_none());
+    assert_eq!(fields(&mixed, "/reads/operations /writes/operations_per_second"), json!(["500", "50"]));
+    assert_eq!(fields(&report("put", &measurement), "/writes"), json!([null]));
 }
 
 #[test]
@@ -93,8 +107,7 @@ fn the_table_shows_throughput_latency_and_nodes() {
 #[test]
 fn a_run_without_calls_has_no_latency() {
     let bench = report("verified-get", &Measurement::default());
-    assert!(bench.latency_us.is_none() && bench.wait.is_none() && bench.verified);
-    assert!(json::document("bench", &bench).unwrap().contains("\"latency_us\": null"));
+    assert_eq!(fields(&bench, "/latency_us /wait /verified"), json!([null, null, true]));
 }
 
 #[test]
@@ -105,45 +118,45 @@ fn the_settings_are_told_as_they_are() {
         (bench, text.lines().next().unwrap().to_owned())
     };
     let (bench, line) = told("put --rate 4000 --batch 10 --wait committed");
-    assert_eq!((bench.clients.as_str(), bench.distribution, bench.verified), ("1000", None, false));
+    assert_eq!(fields(&bench, "/clients /distribution /verified"), json!(["1000", null, false]));
     assert!(
         line.starts_with("put, committed, not verified: 4,000 operations/s by at most 1000 clients"),
         "{line}"
     );
     let (bench, line) = told("put --keys 50");
-    assert_eq!((bench.clients.as_str(), bench.distribution.as_deref()), ("64", Some("sequential")));
+    assert_eq!(fields(&bench, "/clients /distribution"), json!(["64", "sequential"]));
     assert!(line.ends_with("50 keys of 16 bytes, sequential, 10.000 s"), "{line}");
     let (bench, _) = told("mixed --distribution zipf:1.1 --clients 8");
-    assert_eq!(
-        (bench.read_percent.as_deref(), bench.distribution.as_deref()),
-        (Some("90"), Some("zipf:1.1"))
-    );
+    assert_eq!(fields(&bench, "/read_percent /distribution"), json!(["90", "zipf:1.1"]));
     let (bench, line) = told("scan --page 20");
-    assert_eq!((bench.page.as_deref(), bench.distribution.as_deref()), (Some("20"), Some("uniform")));
+    assert_eq!(fields(&bench, "/page /distribution"), json!(["20", "uniform"]));
     assert!(line.contains("pages of 20"), "{line}");
 }
 
 #[test]
 fn what_means_nothing_is_refused() {
-    assert!(workload("put --keys 9 --batch 10").check(true).is_err());
-    assert!(workload("put --keys 10 --batch 10").check(true).is_ok());
-    assert!(workload("put --distribution zipf").check(true).is_err());
-    assert!(workload("put --distribution zipf --keys 10").check(true).is_ok());
-    assert!(workload("put --stream").streams() && !workload("put").streams() && !workload("mixed").streams());
-    assert!(workload("mixed").check(false).is_ok() && !workload("mixed").verifies(false));
+    assert!(config("put --keys 9 --batch 10").is_err());
+    assert!(config("put --keys 10 --batch 10").is_ok());
+    assert!(config("put --distribution zipf").is_err());
+    assert!(config("put --distribution zipf --keys 10").is_ok());
+    assert_eq!(
+        ["put --stream", "put", "mixed"].map(|line| config(line).unwrap().streamed),
+        [true, false, false]
+    );
+    assert!(!workload("mixed").config("default", false).unwrap().verified);
 }
 
 #[test]
 fn a_sweep_differs_in_one_number() {
-    let runs = sweep_args("sweep --over-clients 1,4 put").runs().unwrap();
-    assert_eq!(runs.iter().map(|args| args.load().clients()).collect::<Vec<_>>(), [1, 4]);
-    let runs = sweep_args("sweep --over-rates 100,200 verified-get --clients 9").runs().unwrap();
-    assert_eq!(runs.iter().map(|args| args.load().rate).collect::<Vec<_>>(), [Some(100), Some(200)]);
-    assert!(runs.iter().all(|args| args.load().clients() == 9));
-    assert!(sweep_args("sweep --over-clients 1,4 put --clients 3").runs().is_err());
-    assert!(sweep_args("sweep --over-rates 1 put --rate 3").runs().is_err());
+    let all = runs("sweep --over-clients 1,4 put").unwrap();
+    assert_eq!(all.iter().map(|run| run.clients).collect::<Vec<_>>(), [1, 4]);
+    let all = runs("sweep --over-rates 100,200 verified-get --clients 9").unwrap();
+    assert_eq!(all.iter().map(|run| run.rate).collect::<Vec<_>>(), [Some(100), Some(200)]);
+    assert!(all.iter().all(|run| run.clients == 9));
+    assert!(runs("sweep --over-clients 1,4 put --clients 3").is_err());
+    assert!(runs("sweep --over-rates 1 put --rate 3").is_err());
     let many = (1..=33).map(|number| number.to_string()).collect::<Vec<_>>().join(",");
-    assert!(sweep_args(&format!("sweep --over-clients {many} put")).runs().is_err());
+    assert!(runs(&format!("sweep --over-clients {many} put")).is_err());
 }
 
 #[test]
@@ -151,12 +164,12 @@ fn a_sweep_is_told_by_run() {
     let latency_us = Some(Quantiles { p50: 25_007, ..Quantiles::default() });
     let total = Summary { operations_per_second: 5, latency_us, ..Summary::default() };
     let measurement = Measurement { total, ..Measurement::default() };
-    let runs = sweep_args("sweep --over-rates 1000,2000 put").runs().unwrap();
-    let runs = runs.iter().map(|args| document("default", args, true, &measurement)).collect();
-    let sweep = BenchSweep { ledger: "default".into(), over: "rate", chart: None, runs };
-    let text = sweep::table(&sweep);
+    let all = runs("sweep --over-rates 1000,2000 put").unwrap();
+    let runs = all.into_iter().map(|config| Report { config, measurement: measurement.clone() }).collect();
+    let sweep = Sweep { ledger: "default".into(), over: "rate", chart: None, runs };
+    let text = sweep.table();
     assert!(text.contains("\n2,000  5             25,007 µs"), "{text}");
-    assert!(json::document("bench_sweep", &sweep).unwrap().contains("\"over\": \"rate\""));
+    assert_eq!(json!(sweep)["over"], "rate");
 }
 
 fn measured(calls: u64, absent: u64, untrusted: u64) -> Measurement {
@@ -183,64 +196,31 @@ fn the_summary_counts_each_kind_of_failure() {
     assert!(text.starts_with("3 calls failed in the measured time (1 not believed, 2 absent);"), "{text}");
 }
 
-fn bench_of_one_node() -> Bench {
-    let node = BenchNode {
+fn bench_of_one_node() -> Report {
+    let node = NodeUsage {
         endpoint: "https://a:1".into(),
-        node: some("1"),
-        memory_bytes_before: some("104857600"),
-        memory_bytes_after: some("209715200"),
-        written_bytes: some("100000"),
-        written_bytes_per_operation: some("1250"),
+        node: Some(1),
+        memory_bytes_before: Some(104_857_600),
+        memory_bytes_after: Some(209_715_200),
+        written_bytes: Some(100_000),
+        written_bytes_per_operation: Some(1_250),
     };
-    let failures = BenchFailures {
-        refused: "3".into(),
-        unknown_outcome: "2".into(),
-        untrusted: "0".into(),
-        rejected: "0".into(),
-        absent: "0".into(),
-        other: "0".into(),
-    };
-    let latency = BenchLatency {
-        p50: "900".into(),
-        p90: "1800".into(),
-        p99: "4100".into(),
-        p99_9: "8000".into(),
-        max: "9000".into(),
-    };
-    Bench {
-        ledger: "default".into(),
-        ledgers: some("3"),
-        workload: "put",
-        wait: Some("certified"),
-        streamed: false,
-        shared: false,
-        verified: true,
-        clients: "1000".into(),
-        connections: "4".into(),
-        rate: some("10"),
-        batch: "1".into(),
-        page: None,
-        read_percent: None,
-        key_bytes: "16".into(),
-        value_bytes: "256".into(),
-        keys: None,
-        order: "random",
-        distribution: None,
-        warm_up_seconds: "2.000".into(),
-        seconds: "10.000".into(),
-        transactions: "80".into(),
-        operations: "80".into(),
-        errors: "5".into(),
-        failures,
-        first_error: some("no replica answered"),
-        not_sent: some("15"),
-        transactions_per_second: "8".into(),
-        operations_per_second: "8".into(),
-        latency_us: Some(latency),
-        reads: None,
-        writes: None,
+    let latency_us = Some(Quantiles { p50: 900, p90: 1_800, p99: 4_100, p99_9: 8_000, max: 9_000 });
+    let measurement = Measurement {
+        total: Summary {
+            calls: 80,
+            operations: 80,
+            calls_per_second: 8,
+            operations_per_second: 8,
+            latency_us,
+        },
+        failures: Failures { refused: 3, unknown: 2, ..Failures::default() },
+        first_error: Some(Failed::Absent),
+        not_sent: 15,
         nodes: vec![node],
-    }
+        ..Measurement::default()
+    };
+    report("put --ledgers 3 --rate 10", &measurement)
 }
 
 /// The fields of `bench` behind its head, of [`bench_of_one_node`].
@@ -251,7 +231,7 @@ const BENCH: &str = concat!(
     r#""key_bytes": "16","value_bytes": "256","keys": null,"order": "random","distribution": null,"#,
     r#""warm_up_seconds": "2.000","seconds": "10.000","transactions": "80","operations": "80","errors": "5","#,
     r#""failures": {"refused": "3","unknown_outcome": "2","untrusted": "0","rejected": "0","absent": "0","other": "0"},"#,
-    r#""first_error": "no replica answered","not_sent": "15","#,
+    r#""first_error": "a key has no value: it was not loaded, or not with these options","not_sent": "15","#,
     r#""transactions_per_second": "8","operations_per_second": "8","#,
     r#""latency_us": {"p50": "900","p90": "1800","p99": "4100","p99_9": "8000","max": "9000"},"#,
     r#""reads": null,"writes": null,"#,
@@ -263,20 +243,24 @@ const BENCH: &str = concat!(
 fn bench() {
     let expected = format!(r#"{{"schema": 1,"kind": "bench",{BENCH}}}"#);
     assert_eq!(compact("bench", &bench_of_one_node()), expected);
-    let part = BenchPart { operations: "8".into(), operations_per_second: "1".into(), latency_us: None };
-    let body = Bench { reads: Some(part), read_percent: some("90"), page: some("7"), ..bench_of_one_node() };
-    let shown = compact("bench", &body);
-    for part in [
-        r#""page": "7","read_percent": "90","#,
-        r#""reads": {"operations": "8","operations_per_second": "1","latency_us": null},"writes": null"#,
+    let reads = Summary { operations: 8, operations_per_second: 1, ..Summary::default() };
+    let measurement = Measurement { reads, ..Measurement::default() };
+    for (line, part) in [
+        ("scan --page 7", r#""page": "7","read_percent": null,"#),
+        ("mixed", r#""page": null,"read_percent": "90","#),
+        (
+            "mixed",
+            r#""reads": {"operations": "8","operations_per_second": "1","latency_us": null},"writes": {"#,
+        ),
     ] {
+        let shown = compact("bench", &report(line, &measurement));
         assert!(shown.contains(part), "{shown}");
     }
 }
 
 #[test]
 fn bench_sweep() {
-    let body = BenchSweep {
+    let body = Sweep {
         ledger: "default".into(),
         over: "rate",
         chart: some("put.svg"),

@@ -3,11 +3,10 @@
 use quorate_admin::retention::{
     ArchiveAccess, ArchiveErasures, Executed, Scope, Selected, TrailPlan, apply_erasures_in,
 };
-use serde::Serialize;
 
 use super::archives;
 use crate::error::{CliError, Exit};
-use crate::output::json::Bytes;
+use crate::output::json::about;
 use crate::output::{Table, text};
 use crate::process::StopSignal;
 use crate::session::Session;
@@ -23,31 +22,6 @@ pub(super) struct Erasure<'a> {
     pub(super) plan: &'a TrailPlan,
 }
 
-/// The document `erasure`.
-#[derive(Debug, Serialize)]
-struct Document {
-    ledger: String,
-    dry_run: bool,
-    values: String,
-    keys: String,
-    /// How many of the values are the latest write of their key; `None` if the log could not be read.
-    current: Option<String>,
-    protected: String,
-    erased: String,
-    first: Vec<Sampled>,
-    /// `None` in a dry run.
-    complete: Option<bool>,
-    #[serde(flatten)]
-    archives: archives::Document,
-}
-
-#[derive(Debug, Serialize)]
-struct Sampled {
-    key: Bytes,
-    revision: String,
-    ledger: String,
-}
-
 impl Erasure<'_> {
     /// Erases the values, and then removes those of rotated ledgers from their archives, including any that an earlier run left there.
     pub(super) async fn apply(&self, access: &ArchiveAccess) -> Result<Exit, CliError> {
@@ -61,7 +35,7 @@ impl Erasure<'_> {
             next: "repeat the command to rewrite them".to_owned(),
             source: Box::new(error.into()),
         })?;
-        self.report(Some(&archives))?;
+        self.report(Some(archives.clone()))?;
         if self.plan.count() > 0 && archives.on_nodes.is_empty() {
             output.hint(
                 "the nodes are now destroying them: `quorate status` shows which still hold erased values",
@@ -110,32 +84,15 @@ impl Erasure<'_> {
     }
 
     /// `archives` is `None` in a dry run.
-    pub(super) fn report(&self, archives: Option<&ArchiveErasures>) -> Result<Exit, CliError> {
-        let Self { session, plan, .. } = self;
-        let sampled = |(ledger, Selected { target, .. }): (&str, &Selected)| Sampled {
-            key: Bytes::of(&target.key),
-            revision: target.revision.to_string(),
-            ledger: ledger.to_owned(),
-        };
-        let document = Document {
-            ledger: session.ledger_name.clone(),
-            dry_run: archives.is_none(),
-            values: plan.count().to_string(),
-            keys: plan.keys.to_string(),
-            current: plan.current.map(|current| current.to_string()),
-            protected: plan.protected.to_string(),
-            erased: archives.map_or(0, |_| plan.count()).to_string(),
-            first: plan.values().take(SAMPLE).map(sampled).collect(),
-            complete: archives.map(ArchiveErasures::is_complete),
-            archives: archives::Document::of(archives.unwrap_or(&ArchiveErasures::default())),
-        };
-        session.output.result("erasure", &document, |document| {
-            let summary = match (plan.count(), document.dry_run) {
+    pub(super) fn report(&self, archives: Option<ArchiveErasures>) -> Result<Exit, CliError> {
+        let report = self.plan.report(archives);
+        self.session.output.result("erasure", &about("ledger", &self.session.ledger_name, &report), |_| {
+            let summary = match (self.plan.count(), report.dry_run) {
                 (0, _) => "nothing to erase: no value matches that is not erased already\n".to_owned(),
                 (_, true) => format!("{}would erase {}\n", self.sample(), self.describe()),
                 (_, false) => format!("erased {}\n", self.describe()),
             };
-            summary + &document.archives.lines()
+            summary + &archives::lines(&report.archives)
         })
     }
 

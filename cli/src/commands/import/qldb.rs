@@ -1,7 +1,9 @@
 //! The arguments of `quorate import qldb`.
 
 use quorate_client::Hash;
-use quorate_import::qldb::{self, Location};
+use quorate_import::qldb::{self, Location, Values};
+
+use crate::args::one_of;
 
 /// Import every revision from an Amazon QLDB journal export, recomputing its hashes
 #[derive(Debug, clap::Args)]
@@ -18,7 +20,7 @@ pub(super) struct Args {
     digest: Option<(u64, Hash)>,
 
     /// Store documents as Ion text (lossless) or as JSON
-    #[arg(long, value_name = "FORMAT", default_value = "ion")]
+    #[arg(long, value_name = "FORMAT", default_value = "ion", value_parser = one_of(&[("ion", Values::Ion), ("json", Values::Json)]))]
     values: Values,
 
     /// Also import blocks that were exported as JSON, whose documents cannot be checked against QLDB's hashes
@@ -46,22 +48,12 @@ fn parse_digest(text: &str) -> Result<(u64, Hash), &'static str> {
     digest.ok_or("give the sequenceNo of the digest's tip address, a colon, and the digest in base64")
 }
 
-#[derive(Debug, Clone, Copy, clap::ValueEnum)]
-enum Values {
-    Ion,
-    Json,
-}
-
 impl Args {
     pub(super) fn options(&self) -> qldb::Options {
-        let values = match self.values {
-            Values::Ion => qldb::Values::Ion,
-            Values::Json => qldb::Values::Json,
-        };
         qldb::Options {
             export: self.export.clone(),
             digest: self.digest,
-            values,
+            values: self.values,
             allow_unverified: self.allow_unverified,
         }
     }

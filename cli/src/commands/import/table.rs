@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 
 use clap::builder::RangedU64ValueParser;
-use quorate_import::table::{self, Encoding, MAX_PAD, Wrapper, WriteMode};
+use quorate_import::table::{self, Encoding, Escapes, MAX_PAD, Quotes, Wrapper, WriteMode};
+
+use crate::args::one_of;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -105,10 +107,12 @@ struct Dialect {
 
     /// How quotes are escaped inside a quoted field
     #[arg(long, value_name = "STYLE", default_value = "doubled")]
+    #[arg(value_parser = one_of(&[("doubled", Quotes::Doubled), ("backslash", Quotes::Backslash), ("none", Quotes::None)]))]
     quotes: Quotes,
 
     /// Decode the backslash escapes of PostgreSQL's COPY (text format) or MySQL's INTO OUTFILE
     #[arg(long, value_name = "STYLE")]
+    #[arg(value_parser = one_of(&[("postgres", Escapes::Postgres), ("mysql", Escapes::Mysql), ("none", Escapes::None)]))]
     escapes: Option<Escapes>,
 
     /// Treat this unquoted text as null: '' for PostgreSQL's CSV, or NULL
@@ -128,34 +132,10 @@ fn parse_delimiter(text: &str) -> Result<u8, &'static str> {
     }
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum Quotes {
-    Doubled,
-    Backslash,
-    None,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum Escapes {
-    Postgres,
-    Mysql,
-    None,
-}
-
 impl CsvArgs {
     pub(super) fn dialect(&self) -> table::Dialect {
         let Dialect { delimiter, columns, header, no_header, skip_lines, quotes, escapes, null, trim } =
             self.dialect.clone();
-        let quotes = match quotes {
-            Quotes::Doubled => table::Quotes::Doubled,
-            Quotes::Backslash => table::Quotes::Backslash,
-            Quotes::None => table::Quotes::None,
-        };
-        let escapes = escapes.map(|escapes| match escapes {
-            Escapes::Postgres => table::Escapes::Postgres,
-            Escapes::Mysql => table::Escapes::Mysql,
-            Escapes::None => table::Escapes::None,
-        });
         table::Dialect {
             delimiter,
             columns,

@@ -2,12 +2,11 @@
 
 use std::borrow::Cow;
 
-use quorate_mirror::{Cell, Error, Updated};
+use quorate_mirror::{Cell, Coverage, Error, Updated};
 use quorate_range::spreadsheet;
 use serde::ser::{Serialize, Serializer};
 
 use crate::args::RowFormat;
-use crate::copy::Covered;
 use crate::error::CliError;
 use crate::output::{json, text};
 use crate::session::Session;
@@ -25,7 +24,7 @@ struct Document<'a> {
     rows: Vec<Object<'a>>,
     checkpoint: json::Checkpoint,
     #[serde(flatten)]
-    covered: Covered,
+    coverage: &'a Coverage,
     events_not_json: String,
 }
 
@@ -66,7 +65,7 @@ pub(super) fn print(
             columns,
             rows,
             checkpoint: json::Checkpoint::of(&updated.checkpoint),
-            covered: Covered::of(&updated.coverage),
+            coverage: &updated.coverage,
             events_not_json: events_not_json.to_string(),
         };
         session.output.document("query", &document)?;

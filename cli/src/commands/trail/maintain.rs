@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_admin::retention::ArchiveAccess;
-use quorate_admin::trail::{self, Archiving, Maintained, Period, Schedule, Step, TrailError};
+use quorate_admin::trail::{self, Archiving, Dropped, Maintained, Period, Schedule, Step, TrailError};
 use quorate_archive_s3::Location;
 use quorate_client::Micros;
 use serde::Serialize;
@@ -49,24 +49,11 @@ pub(super) struct Args {
 }
 
 /// The document `trail_maintenance`.
-#[derive(Debug, Serialize)]
+#[derive(Serialize)]
 struct Document {
     #[serde(flatten)]
-    rotation: rotate::Document,
-    dry_run: bool,
-    next_rotation: String,
-    dropped: Vec<Dropped>,
-    /// Whether archiving was left to another run.
-    busy: bool,
-    /// `null` if the archives were not examined.
-    archives: Option<archives::Document>,
+    done: Maintained,
     failures: Vec<Failure>,
-}
-
-#[derive(Debug, Serialize)]
-struct Dropped {
-    ledger: String,
-    archive: String,
 }
 
 #[derive(Debug, Serialize)]
@@ -88,9 +75,10 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
                 "archiving {ledger}; its drop waits until its last write can no longer be retried"
             ));
         };
-        let done = Box::pin(trail::maintain(&mut trail, &schedule, announce)).await?;
-        let has_erased_values = done.erasures.as_ref().is_some_and(|erasures| !erasures.is_complete());
-        let document = Document::of(&trail, done, args.dry_run);
+        let mut done = Box::pin(trail::maintain(&mut trail, &schedule, announce)).await?;
+        let has_erased_values = done.archives.as_ref().is_some_and(|erasures| !erasures.is_complete());
+        let failures = done.failures.drain(..).map(|(step, error)| Failure::of(step, error)).collect();
+        let document = Document { done, failures };
         session.output.result("trail_maintenance", &document, table)?;
         if has_erased_values && args.archive_to.is_none() {
             session.output.hint(
@@ -130,20 +118,6 @@ impl Args {
     }
 }
 
-impl Document {
-    fn of(trail: &quorate_trail::Trail, done: Maintained, dry_run: bool) -> Self {
-        Self {
-            rotation: rotate::Document::of(trail, done.repaired, done.rotated),
-            dry_run,
-            next_rotation: time::rfc3339(done.next_rotation),
-            dropped: done.dropped.into_iter().map(|(ledger, archive)| Dropped { ledger, archive }).collect(),
-            busy: done.is_busy,
-            archives: done.erasures.as_ref().map(archives::Document::of),
-            failures: done.failures.into_iter().map(|(step, error)| Failure::of(step, error)).collect(),
-        }
-    }
-}
-
 impl Failure {
     fn of(step: Step, error: TrailError) -> Self {
         let (step, ledger) = match step {
@@ -159,24 +133,25 @@ impl Failure {
     }
 }
 
-fn table(document: &Document) -> String {
-    let mut lines = if document.dry_run { document.rotation.planned() } else { document.rotation.lines() };
-    let verb = if document.dry_run { "would archive and drop" } else { "archived and dropped" };
-    for Dropped { ledger, archive } in &document.dropped {
+fn table(Document { done, failures }: &Document) -> String {
+    let mut lines =
+        if done.dry_run { rotate::planned(&done.rotation) } else { rotate::lines(&done.rotation) };
+    let verb = if done.dry_run { "would archive and drop" } else { "archived and dropped" };
+    for Dropped { ledger, archive } in &done.dropped {
         lines.push_str(&format!("{verb} {ledger}: {}\n", text::line(archive)));
     }
-    if document.busy {
+    if done.busy {
         lines.push_str("nothing was archived, because another run is archiving this trail\n");
     }
-    lines.extend(document.archives.as_ref().map(archives::Document::lines));
-    for Failure { step, ledger, error, next, .. } in &document.failures {
+    lines.extend(done.archives.as_ref().map(archives::lines));
+    for Failure { step, ledger, error, next, .. } in failures {
         let object = ledger.as_deref().unwrap_or("values in archives");
         lines.push_str(&format!("failed to {step} {object}: {}\n", text::line(error)));
         lines.extend(next.iter().map(|next| format!("  {}\n", text::line(next))));
     }
     if lines.is_empty() {
-        let what = if document.dry_run { "nothing to rotate or archive" } else { "nothing to do" };
-        return format!("{what}; the next rotation is due at {}\n", document.next_rotation);
+        let what = if done.dry_run { "nothing to rotate or archive" } else { "nothing to do" };
+        return format!("{what}; the next rotation is due at {}\n", time::rfc3339(done.next_rotation));
     }
     lines
 }

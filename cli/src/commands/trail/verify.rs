@@ -1,13 +1,9 @@
 //! `quorate trail verify`.
 
-use std::collections::HashSet;
-
 use quorate_admin::retention::ArchiveAccess;
-use quorate_admin::trail::{self, Problem, VerifiedLedger};
+use quorate_admin::trail::{self, Problem, Tenure, Verification, VerifiedLedger};
 use quorate_archive_s3::Location;
 use quorate_client::Micros;
-use quorate_trail::Member;
-use serde::Serialize;
 
 use crate::args::{Global, IdentityArgs, parse_since};
 use crate::error::{CliError, Exit};
@@ -29,33 +25,6 @@ pub(super) struct Args {
     identities: IdentityArgs,
 }
 
-/// The document `trail_verification`.
-#[derive(Debug, Serialize)]
-struct Document {
-    trail: String,
-    verified: bool,
-    /// The ledgers that have expired, or that `--since` excludes.
-    skipped: Vec<String>,
-    ledgers: Vec<Ledger>,
-}
-
-#[derive(Debug, Serialize)]
-struct Ledger {
-    name: String,
-    since: Option<String>,
-    until: Option<String>,
-    size: String,
-    archive: Option<String>,
-    pending_erasures: String,
-    problems: Vec<Finding>,
-}
-
-#[derive(Debug, Serialize)]
-struct Finding {
-    kind: &'static str,
-    message: String,
-}
-
 pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let access = ArchiveAccess {
         identities: args.identities.read()?,
@@ -66,26 +35,13 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         let trail = Box::pin(trail::open(&session.client, &args.name)).await?;
         let spinner = session.output.spinner();
         let announce = |ledger: &str| spinner.set_message(format!("verifying {ledger}"));
-        let results = Box::pin(trail::verify(&trail, args.since, &access, announce)).await;
+        let verification = Box::pin(trail::verify(&trail, args.since, &access, announce)).await;
         spinner.finish_and_clear();
-        let results = results?;
-        let problems = || results.iter().flat_map(|ledger| &ledger.problems);
-        let names: HashSet<_> = results.iter().map(|result| result.name.as_str()).collect();
-        let (examined, skipped): (Vec<_>, Vec<_>) =
-            trail.members().iter().partition(|member| names.contains(member.ledger.name()));
-        let document = Document {
-            trail: args.name.clone(),
-            verified: problems().next().is_none(),
-            skipped: skipped.iter().map(|member| member.ledger.name().to_owned()).collect(),
-            ledgers: examined
-                .iter()
-                .zip(&results)
-                .map(|(member, result)| Ledger::of(member, result))
-                .collect(),
-        };
-        session.output.result("trail_verification", &document, table)?;
-        for VerifiedLedger { name, pending_erasures, .. } in
-            results.iter().filter(|it| it.pending_erasures > 0)
+        let verification = verification?;
+        let problems = || verification.ledgers.iter().flat_map(|ledger| &ledger.problems);
+        session.output.result("trail_verification", &verification, table)?;
+        for VerifiedLedger { tenure: Tenure { name, .. }, pending_erasures, .. } in
+            verification.ledgers.iter().filter(|it| it.pending_erasures > 0)
         {
             session.output.warn(&format!(
                 "{name} still holds erased values ({pending_erasures}); `quorate trail maintain` with --archive-to removes them"
@@ -96,7 +52,7 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
                 "--archive finds archives that have moved, --identity decrypts them, and --since skips those that were deleted on purpose",
             );
         }
-        Ok(match document.verified {
+        Ok(match verification.verified {
             true => Exit::Done,
             false if problems().any(Problem::is_damage) => Exit::Unverified,
             false => Exit::Error,
@@ -104,41 +60,14 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     })
 }
 
-impl Ledger {
-    fn of(member: &Member, result: &VerifiedLedger) -> Self {
-        let finding = |problem: &Problem| Finding { kind: kind(problem), message: problem.to_string() };
-        Self {
-            name: result.name.clone(),
-            since: member.since.map(time::rfc3339),
-            until: member.rotation.as_ref().map(|rotation| time::rfc3339(rotation.time)),
-            size: result.size.to_string(),
-            archive: result.archive.clone(),
-            pending_erasures: result.pending_erasures.to_string(),
-            problems: result.problems.iter().map(finding).collect(),
-        }
-    }
-}
-
-const fn kind(problem: &Problem) -> &'static str {
-    match problem {
-        Problem::Missing(_) => "missing",
-        Problem::Altered(_) => "altered",
-        Problem::Grown => "grown",
-        Problem::Unlinked(_) => "unlinked",
-        Problem::Thawed => "thawed",
-        Problem::Interrupted => "interrupted",
-        _ => "unreadable",
-    }
-}
-
-fn table(Document { trail, verified, skipped, ledgers }: &Document) -> String {
+fn table(Verification { trail, verified, skipped, ledgers }: &Verification) -> String {
     let mut lines = String::new();
-    for Ledger { name, since, until, problems, .. } in ledgers {
-        let period =
-            format!("{} to {}", since.as_deref().unwrap_or("the start"), until.as_deref().unwrap_or("now"));
-        lines.extend(
-            problems.iter().map(|problem| format!("{name} ({period}): {}\n", text::line(&problem.message))),
-        );
+    for VerifiedLedger { tenure: Tenure { name, since, until }, problems, .. } in ledgers {
+        let since = since.map_or_else(|| "the start".to_owned(), time::rfc3339);
+        let until = until.map_or_else(|| "now".to_owned(), time::rfc3339);
+        for problem in problems {
+            lines.push_str(&format!("{name} ({since} to {until}): {}\n", text::line(&problem.to_string())));
+        }
     }
     let count = ledgers.len();
     lines.push_str(&if *verified {

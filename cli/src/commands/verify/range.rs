@@ -11,8 +11,7 @@ use crate::args::{Global, parse_since, parse_until};
 use crate::commands::export::streams;
 use crate::error::{CliError, Exit};
 use crate::membership::{explain, unknown_signers};
-use crate::output::range::{Document, PROVE_ROTATION, proof_beside};
-use crate::output::time::rfc3339;
+use crate::output::range::{PROVE_ROTATION, proof_beside, show};
 
 #[derive(Debug, clap::Args)]
 #[group(id = "of_range", conflicts_with_all = ["receipt", "artifact", "key", "signed_by", "old_policy"])]
@@ -61,7 +60,10 @@ pub(super) fn run(
         streams: streams(&args.streams)?,
     };
     let summary = verify(rows, proof, found, &scope)?;
-    if let Some(difference) = other_times(args, &summary) {
+    // Either option alone must lie within the range too.
+    if let Some(difference) =
+        args.since.into_iter().chain(args.until).find_map(|time| summary.shortfall(time))
+    {
         let message = format!("{} is genuine, but {difference}", rows.display());
         let ends_early = args.until.is_some_and(|until| until > summary.complete_until);
         let next = match summary.is_rotation_unknown && ends_early {
@@ -71,9 +73,7 @@ pub(super) fn run(
         return Err(CliError::unverified(message, next));
     }
     let output = global.output();
-    output.result("range", &Document::of(rows, proof, &summary), |document| {
-        document.table("verified", &summary) + &explain(found.signers(), summary.checkpoint.note())
-    })?;
+    show(output, (rows, proof), &summary, "verified", &explain(found.signers(), summary.checkpoint.note()))?;
     if args.since.is_none() || args.until.is_none() {
         output
             .hint("check that this is the range that you asked for, or require it with --since and --until");
@@ -92,18 +92,4 @@ fn verify(rows: &Path, proof: &Path, found: &Found, scope: &Scope) -> Result<Sum
         }
     }
     verified.map_err(CliError::in_range(rows, proof))
-}
-
-/// How the range falls short of the times that the command line requires.
-fn other_times(args: &Args, summary: &Summary) -> Option<String> {
-    let (since, until) = (summary.since, summary.complete_until);
-    // Either option alone must lie within the range too.
-    let time = args.since.into_iter().chain(args.until).find(|time| !(since..=until).contains(time))?;
-    let trail = summary.trail.as_ref();
-    let (limit, own, ledger) = match time < since {
-        true => ("begins at", since, trail.and_then(|trail| trail.ledgers.first())),
-        false => ("is complete only until", until, trail.map(|trail| &trail.complete_until_ledger)),
-    };
-    let ledger = ledger.map(|ledger| format!(" in ledger {ledger}")).unwrap_or_default();
-    Some(format!("it {limit} {}{ledger}, so it does not reach {}", rfc3339(own), rfc3339(time)))
 }

@@ -8,13 +8,16 @@ use std::time::Duration;
 
 use futures::TryStreamExt as _;
 use quorate_archive::{ArchiveError, LedgerWriter, TrailErasure, Writer};
+use quorate_client::report::as_checkpoint;
 use quorate_client::{
     CertifiedCheckpoint, CheckpointOptions, Client, Ledger, LogIndex, Policy, ReadOptions, TreeSize,
 };
 use quorate_context::policy_files;
 use quorate_core::key::VerifierKey;
 use quorate_core::name::LedgerName;
+use quorate_core::report::text;
 use quorate_proto::v1::LogEntry;
+use serde::Serialize;
 
 use super::error::BackupError;
 
@@ -34,15 +37,20 @@ pub enum Progress {
 }
 
 /// A ledger that was copied into an archive.
-#[derive(Debug)]
+#[derive(Debug, Serialize)]
 pub struct LedgerCopy {
     /// The name of the ledger.
+    #[serde(rename = "ledger", serialize_with = "text")]
     pub name: LedgerName,
     /// The number of leaves that the previous backup did not have.
+    #[serde(serialize_with = "text")]
     pub added: u64,
     /// The checkpoint up to which the ledger was copied.
+    #[serde(flatten, serialize_with = "as_checkpoint")]
     pub certified: Arc<CertifiedCheckpoint>,
-    pub(super) policy: Arc<Policy>,
+    /// The policy that certifies it.
+    #[serde(skip)]
+    pub policy: Arc<Policy>,
 }
 
 /// A ledger, and the checkpoint up to which it is to be copied.

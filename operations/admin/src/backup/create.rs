@@ -7,22 +7,30 @@ use std::collections::BTreeSet;
 
 use quorate_archive::{Published, Writer};
 use quorate_client::{Client, Error, MembershipFile, TrustStore};
-use quorate_core::name::LedgerName;
+use quorate_core::name::{ClusterOrigin, LedgerName};
+use quorate_core::report::{text, texts};
+use serde::Serialize;
 
 use super::copy::{LedgerCopy, Progress};
 use super::error::{BackupError, Unreached};
 use super::round::{Copied, Rounds};
 
-/// A completed backup.
-#[derive(Debug)]
+/// A completed backup, and the document `backup`.
+#[derive(Debug, Serialize)]
 pub struct Backup {
+    /// The cluster that it is of.
+    #[serde(serialize_with = "text")]
+    pub cluster: ClusterOrigin,
     /// What changed in the storage.
+    #[serde(flatten)]
     pub published: Published,
     /// Its copies of the ledgers that the nodes hold, with `_system` first.
     pub ledgers: Vec<LedgerCopy>,
     /// The dropped ledgers that it holds too.
+    #[serde(serialize_with = "texts")]
     pub dropped: BTreeSet<LedgerName>,
     /// The dropped ledgers that it has never held, and whose archives could not be read. In a cluster with signed writes, that is an error.
+    #[serde(skip)]
     pub lacking: Vec<Unreached>,
 }
 
@@ -48,7 +56,13 @@ pub async fn create(
     let Copied { ledgers, policy } = Box::pin(rounds.copy(&mut writer, targets, 0, &mut progress)).await?;
     let published = writer.publish(&policy)?;
     rounds.check_complete()?;
-    Ok(Backup { published, ledgers, dropped: rounds.dropped().cloned().collect(), lacking: rounds.unreached })
+    Ok(Backup {
+        cluster: client.cluster().clone(),
+        published,
+        ledgers,
+        dropped: rounds.dropped().cloned().collect(),
+        lacking: rounds.unreached,
+    })
 }
 
 /// Returns the proofs of all changes to the cosigner set since the client's policy was written. A backup that includes

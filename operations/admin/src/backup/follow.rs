@@ -9,12 +9,15 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use quorate_archive::{ArchiveError, Published, Recipients, Storage, Writer};
+use quorate_base::service::Backoff;
 use quorate_base::time::clock::Stopwatch;
 use quorate_client::{Client, Error, TreeSize, TrustStore};
 use quorate_core::name::LedgerName;
+use tokio::sync::watch;
 
 use super::create::epoch_proofs;
 use super::error::{BackupError, Unreached};
+use super::metrics::Metrics;
 use super::round::{Copied, Rounds};
 
 /// For how many ledgers a round asks every node. They take turns, so that the calls of a round do not multiply with the ledgers.
@@ -26,6 +29,28 @@ const MERGE_BYTES: u64 = 16 << 20;
 /// How often files are removed that an earlier writer's late requests have left, retention locks are renewed, and archives that could
 /// not be read are tried again.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(300);
+
+/// The time from the start of one round to the start of the next.
+const INTERVAL: Duration = Duration::from_secs(2);
+const RETRIES: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(5));
+/// How often a failure that persists is reported.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// What the caller of [`Follower::run`] may want to log.
+#[derive(Debug)]
+pub enum Event<'a> {
+    /// The first round has succeeded, and added this many leaves.
+    Started {
+        /// The number of leaves.
+        added: u64,
+        /// As [`Backup::lacking`](super::Backup::lacking).
+        lacking: &'a [Unreached],
+    },
+    /// A round has failed, and will be repeated.
+    Retrying(BackupError),
+    /// A later round has succeeded after such a failure.
+    Recovered,
+}
 
 /// A continuous backup. It holds the backup's lock between rounds. Writes to the storage block the calling thread.
 pub struct Follower {
@@ -68,8 +93,54 @@ impl Follower {
         Ok(follower)
     }
 
+    /// Runs rounds until one has begun after `stop` became true, and then releases the lock. Returns the transient error of that round,
+    /// if it has failed: the backup is then valid, but may lack the latest writes.
+    pub async fn run(
+        mut self,
+        metrics: &Metrics,
+        mut stop: watch::Receiver<bool>,
+        mut report: impl AsyncFnMut(Event<'_>),
+    ) -> Result<Option<BackupError>, BackupError> {
+        let mut backoff = RETRIES;
+        let mut warned: Option<Stopwatch> = None;
+        loop {
+            let is_last = *stop.borrow();
+            let is_first = metrics.lag().is_none();
+            let started = Stopwatch::start();
+            let pause = match self.update().await {
+                Ok(published) => {
+                    let added = published.map_or(0, |published| published.added);
+                    metrics.succeeded(started, added);
+                    if is_first {
+                        report(Event::Started { added, lacking: &self.rounds.unreached }).await;
+                    } else if warned.is_some() {
+                        report(Event::Recovered).await;
+                    }
+                    warned = None;
+                    backoff.reset();
+                    INTERVAL.saturating_sub(started.elapsed())
+                }
+                Err(error @ BackupError::Client(Error::Denied { .. })) if is_first => return Err(error),
+                Err(error) if !is_transient(&error) => return Err(error),
+                Err(error) if is_last => return self.close().map(|()| Some(error)),
+                Err(error) => {
+                    metrics.failed();
+                    if warned.is_none_or(|warned| warned.elapsed() >= WARNING_INTERVAL) {
+                        report(Event::Retrying(error)).await;
+                        warned = Some(Stopwatch::start());
+                    }
+                    backoff.next_delay()
+                }
+            };
+            if is_last {
+                return self.close().map(|()| None);
+            }
+            tokio::time::timeout(pause, stop.wait_for(|stop| *stop)).await.ok();
+        }
+    }
+
     /// Runs one round, and returns what it changed. It may be called again after an error that [is transient](is_transient).
-    pub async fn update(&mut self) -> Result<Option<Published>, BackupError> {
+    async fn update(&mut self) -> Result<Option<Published>, BackupError> {
         self.compare_nodes().await?;
         let before = self.open.as_ref().and_then(|open| open.writer.before());
         let targets = self.rounds.targets(before).await?;
@@ -109,14 +180,8 @@ impl Follower {
         self.rounds.check_complete().map(|()| published)
     }
 
-    /// After a round that succeeded, the same as [`Backup::lacking`](super::Backup::lacking).
-    #[must_use]
-    pub fn lacking(&self) -> &[Unreached] {
-        &self.rounds.unreached
-    }
-
     /// Releases the lock, and marks the backup as finished unless a write was interrupted.
-    pub fn close(self) -> Result<(), BackupError> {
+    fn close(self) -> Result<(), BackupError> {
         if let Some(OpenBackup { mut writer, committed: Some(_), .. }) = self.open {
             writer.sweep()?;
             writer.close()?;
@@ -154,8 +219,7 @@ impl Follower {
 }
 
 /// Whether a later round can succeed without a change to the command. A denial counts, because credentials are reloaded.
-#[must_use]
-pub fn is_transient(error: &BackupError) -> bool {
+fn is_transient(error: &BackupError) -> bool {
     match error {
         BackupError::Client(error) => !error.is_untrusted() && !matches!(error, Error::Config(_)),
         BackupError::Archive(error) => {

@@ -8,31 +8,28 @@ use std::path::Path;
 use quorate_archive::Recipients;
 use quorate_archive_s3::Location;
 use quorate_client::{Client, Error};
+use quorate_core::report::text;
+use serde::Serialize;
 
 use super::archives::below;
 use super::error::BackupError;
 use super::frozen::{write_to_directory, write_to_store};
 
 /// The archive of one dropped ledger.
-#[derive(Debug)]
+#[derive(Debug, Serialize)]
 pub struct RestoredArchive {
     /// The ledger.
     pub ledger: String,
     /// Where its archive belongs.
+    #[serde(rename = "archive", serialize_with = "text")]
     pub location: Location,
     /// Whether `_system` records that location, so that readers find it without being told.
+    #[serde(rename = "recorded")]
     pub is_recorded: bool,
-    /// What became of it.
-    pub result: Result<Rebuilt, BackupError>,
-}
-
-/// Why an archive is at its location.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Rebuilt {
-    /// It was written and verified now.
-    Written,
-    /// An archive was there already, and was left alone.
-    Present,
+    /// `written` and verified now, `present` already and left alone, or `failed`.
+    pub state: &'static str,
+    /// Why it failed.
+    pub reason: Option<String>,
 }
 
 /// Writes the missing archive of every dropped ledger that has not expired. `client` must [read dropped ledgers](super::Archives::at)
@@ -65,13 +62,13 @@ pub async fn restore_archives(
                     .await
             }
         };
-        let result = match written {
-            Ok(_) => Ok(Rebuilt::Written),
-            Err(BackupError::NotEmpty { holds_archive: true, .. }) => Ok(Rebuilt::Present),
+        let (state, reason) = match written {
+            Ok(_) => ("written", None),
+            Err(BackupError::NotEmpty { holds_archive: true, .. }) => ("present", None),
             Err(error @ BackupError::Client(Error::Unavailable { .. })) => return Err(error),
-            Err(error) => Err(error),
+            Err(error) => ("failed", Some(error.to_string())),
         };
-        archives.push(RestoredArchive { ledger: ledger.name, location, is_recorded, result });
+        archives.push(RestoredArchive { ledger: ledger.name, location, is_recorded, state, reason });
     }
     Ok(archives)
 }

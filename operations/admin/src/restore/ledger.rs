@@ -4,34 +4,56 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use quorate_archive::ArchiveError;
-use quorate_client::{Client, Ledger};
+use quorate_client::{Client, Hash, Ledger};
+use quorate_core::report::{text, texts};
 use quorate_core::seal::is_amendment;
 use quorate_keys::registry::SIGSTORE_SIGNERS;
 use quorate_notary::rule::LostFacts;
 use quorate_notary::{Notary, Reapplied};
 use quorate_sigstore::{Error as SigstoreError, SignerRegistry, Signers};
+use serde::Serialize;
 
 use super::erasures::{LostErasures, exists};
 use super::error::ReconcileError;
 use super::source::SourceLedger;
 
 /// What a reconciliation has changed in one ledger, or would change.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Serialize)]
 #[non_exhaustive]
 pub struct LedgerChanges {
     /// The ledger.
     pub ledger: String,
-    /// The log indexes that the source has beyond the restored history.
-    pub lost: Range<u64>,
+    /// The first log index that the source has beyond the restored history.
+    #[serde(serialize_with = "text")]
+    pub lost_from: u64,
+    /// The last such index.
+    #[serde(serialize_with = "text")]
+    pub lost_to: u64,
     /// The number of values that are erased again, by the principal that had erased them. For a trail's control ledger, they are in the
     /// ledgers of that trail.
     pub erased: BTreeMap<String, usize>,
-    /// The refusals of artifacts.
-    pub artifacts: Reapplied,
+    /// The artifacts and version ranges that are untrusted or unsupported again.
+    pub withdrawn: Vec<Withdrawal>,
+    /// As [`Reapplied::unapproved`].
+    #[serde(serialize_with = "texts")]
+    pub unapproved: Vec<Hash>,
+    /// As [`Reapplied::ended_exceptions`].
+    pub ended_exceptions: usize,
     /// The Sigstore signers that are untrusted or removed again.
     pub signers: Vec<String>,
-    /// What an administrator must do, besides [`Reapplied::manual`].
-    pub manual: Vec<String>,
+    /// As [`Reapplied::lost_documents`].
+    pub lost_documents: usize,
+    #[serde(skip)]
+    pub(super) manual: Vec<String>,
+}
+
+/// An artifact or a version range that is withdrawn again.
+#[derive(Debug, Clone, Serialize)]
+#[expect(missing_docs, reason = "docs/documents.md describes the fields")]
+pub struct Withdrawal {
+    pub name: String,
+    pub status: &'static str,
+    pub reason: String,
 }
 
 pub(super) struct LostLedger {
@@ -44,10 +66,27 @@ pub(super) struct LostLedger {
 }
 
 impl LedgerChanges {
-    /// Whether nothing is written to the ledger.
-    #[must_use]
-    pub fn writes_nothing(&self) -> bool {
-        self.erased.is_empty() && self.artifacts.writes_nothing() && self.signers.is_empty()
+    pub(super) fn writes_nothing(&self) -> bool {
+        let refusals = self.withdrawn.len() + self.unapproved.len() + self.ended_exceptions;
+        refusals == 0 && self.erased.is_empty() && self.signers.is_empty()
+    }
+
+    fn add(&mut self, artifacts: Reapplied) {
+        for it in artifacts.withdrawn {
+            self.withdrawn.push(Withdrawal {
+                name: it.artifact.name,
+                status: it.status.word(),
+                reason: it.reason,
+            });
+        }
+        for it in artifacts.ranges {
+            let reason = format!("the advisory {} covered it", it.advisory);
+            self.withdrawn.push(Withdrawal { name: it.range.to_string(), status: it.status.word(), reason });
+        }
+        self.unapproved = artifacts.unapproved;
+        self.ended_exceptions = artifacts.ended_exceptions;
+        self.lost_documents = artifacts.lost_documents;
+        self.manual = artifacts.manual;
     }
 }
 
@@ -79,7 +118,12 @@ impl LostLedger {
     }
 
     pub(super) fn unchanged(&self) -> LedgerChanges {
-        LedgerChanges { ledger: self.name.clone(), lost: self.lost.clone(), ..LedgerChanges::default() }
+        LedgerChanges {
+            ledger: self.name.clone(),
+            lost_from: self.lost.start,
+            lost_to: self.lost.end.saturating_sub(1),
+            ..LedgerChanges::default()
+        }
     }
 
     /// Adds to `changes` as it goes, so that they are reported even if a later step fails.
@@ -101,7 +145,7 @@ impl LostLedger {
         }
         // Erasures come first, because an erased record refuses its artifact without a further write.
         Box::pin(self.erasures.reapply_own(&ledger, dry_run, &mut changes.erased)).await?;
-        changes.artifacts = notary.reapply(&self.facts, dry_run).await?;
+        changes.add(notary.reapply(&self.facts, dry_run).await?);
         self.restrict_signers(ledger, dry_run, changes).await
     }
 

@@ -11,5 +11,5 @@ mod reconcile;
 mod source;
 
 pub use error::ReconcileError;
-pub use ledger::LedgerChanges;
+pub use ledger::{LedgerChanges, Withdrawal};
 pub use reconcile::{Changes, Reconciliation};

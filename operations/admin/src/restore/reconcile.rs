@@ -3,6 +3,7 @@
 use quorate_archive::Archive;
 use quorate_client::Client;
 use quorate_core::policy::Policy;
+use serde::Serialize;
 
 use super::access::LostAccess;
 use super::error::ReconcileError;
@@ -12,28 +13,27 @@ use super::source::lost_ledgers;
 /// What a verified source has beyond the history that a cluster was restored with.
 pub struct Reconciliation {
     client: Client,
+    source: String,
     access: Option<LostAccess>,
     ledgers: Vec<LostLedger>,
 }
 
-/// What a [`Reconciliation`] has changed, or would change.
-#[derive(Debug, Default)]
+/// What a [`Reconciliation`] has changed, or would change, and the document `reconciled`.
+#[derive(Debug, Default, Serialize)]
 #[non_exhaustive]
 pub struct Changes {
+    /// The cluster to which the source belongs.
+    pub source: String,
+    /// Whether the changes are only listed.
+    pub dry_run: bool,
+    /// Whether anything is written.
+    pub changed: bool,
     /// The ledgers, other than `_system`, of which the source has more than was restored.
     pub ledgers: Vec<LedgerChanges>,
     /// The keys, roles and issuer rules that are revoked again.
     pub revoked: Vec<String>,
     /// What an administrator must do, including whatever failed. A ledger's own steps are listed here too.
     pub manual: Vec<String>,
-}
-
-impl Changes {
-    /// Whether nothing is written.
-    #[must_use]
-    pub fn writes_nothing(&self) -> bool {
-        self.revoked.is_empty() && self.ledgers.iter().all(LedgerChanges::writes_nothing)
-    }
 }
 
 impl Reconciliation {
@@ -49,7 +49,12 @@ impl Reconciliation {
         ignored: &[String],
     ) -> Result<Self, ReconcileError> {
         source.verify_contents(&source.policy_over(old_policy)?, |_| {})?;
-        let mut lost = Self { client: client.clone(), access: None, ledgers: Vec::new() };
+        let mut lost = Self {
+            client: client.clone(),
+            source: source.manifest().cluster.to_string(),
+            access: None,
+            ledgers: Vec::new(),
+        };
         for ledger in lost_ledgers(client, source, ignored).await? {
             if ledger.ledger.name.is_registry() {
                 lost.access = Some(LostAccess::read(&ledger, &source.manifest().cluster)?);
@@ -67,7 +72,7 @@ impl Reconciliation {
     pub async fn apply(&self, dry_run: bool) -> Result<Changes, ReconcileError> {
         // This fails early for a caller who could make only some of the changes.
         self.client.list_access().await?;
-        let mut changes = Changes::default();
+        let mut changes = Changes { source: self.source.clone(), dry_run, ..Changes::default() };
         for lost in &self.ledgers {
             let mut ledger = lost.unchanged();
             match lost.reapply(&self.client, dry_run, &mut ledger).await {
@@ -77,14 +82,15 @@ impl Reconciliation {
                 }
                 Ok(()) => {}
             }
-            let steps = ledger.artifacts.manual.iter().chain(&ledger.manual);
-            changes.manual.extend(steps.map(|step| format!("ledger {}: {step}", lost.name)));
+            changes.manual.extend(ledger.manual.iter().map(|step| format!("ledger {}: {step}", lost.name)));
             changes.ledgers.push(ledger);
         }
         if let Some(access) = &self.access {
             changes.manual.extend(access.manual_steps(&self.client.system_records().await?)?);
             changes.revoked = access.reapply(&self.client, dry_run).await?;
         }
+        changes.changed =
+            !changes.revoked.is_empty() || !changes.ledgers.iter().all(LedgerChanges::writes_nothing);
         Ok(changes)
     }
 }

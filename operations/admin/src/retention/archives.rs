@@ -3,7 +3,9 @@
 use quorate_archive::{ArchiveError, Export, Identities, Recipients, Removal};
 use quorate_archive_s3::Location;
 use quorate_client::DroppedLedger;
+use quorate_core::report::text;
 use quorate_trail::{Erasures, Trail};
+use serde::Serialize;
 
 use super::error::RetentionError;
 use super::on_nodes::Destruction;
@@ -39,7 +41,7 @@ impl ArchiveAccess {
 }
 
 /// What became of the erased values of rotated ledgers. Archives that had none of them are not listed.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Serialize)]
 #[non_exhaustive]
 pub struct ArchiveErasures {
     /// The archives from which values were removed.
@@ -51,40 +53,46 @@ pub struct ArchiveErasures {
 }
 
 /// An archive from which values were removed.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize)]
 #[non_exhaustive]
 pub struct RewrittenArchive {
     /// Its ledger.
     pub ledger: String,
     /// Where it is.
+    #[serde(rename = "archive")]
     pub location: String,
     /// The number of values that were removed.
+    #[serde(serialize_with = "text")]
     pub removed: u64,
 }
 
 /// An archive that could not be read or changed.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize)]
 #[non_exhaustive]
 pub struct UnchangedArchive {
     /// Its ledger.
     pub ledger: String,
     /// Where it was looked for.
+    #[serde(rename = "archive")]
     pub location: String,
     /// The number of recorded erasures in that ledger.
+    #[serde(serialize_with = "text")]
     pub values: usize,
+    /// Whether nothing is at that location. The archive was deleted or moved, or its file system is not mounted.
+    #[serde(rename = "missing")]
+    pub is_missing: bool,
     /// Why it was not changed.
     pub reason: String,
-    /// Whether nothing is at that location. The archive was deleted or moved, or its file system is not mounted.
-    pub is_missing: bool,
 }
 
 /// A rotated ledger with erasures that the nodes have not carried out.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize)]
 #[non_exhaustive]
 pub struct HeldOnNodes {
     /// The ledger.
     pub ledger: String,
     /// The number of those erasures.
+    #[serde(serialize_with = "text")]
     pub values: usize,
 }
 

@@ -15,7 +15,7 @@ use quorate_trail::{EventRef, Trail};
 
 use super::error::RetentionError;
 use super::list::Row;
-use super::plan::{LedgerPlan, Plan, TrailPlan, plan_trail};
+use super::plan::{LedgerPlan, TrailPlan, plan_trail};
 use super::scope::Scope;
 use super::select::{Selection, Target};
 
@@ -37,28 +37,11 @@ pub struct Executed {
     pub rotated: Vec<String>,
 }
 
-impl Plan {
-    /// Erases the values, and calls `erased` with the number of values in each transaction once it is certified.
+impl TrailPlan {
+    /// Erases the values, and calls `erased` with the number of values in each transaction once it is certified. For a rotated ledger,
+    /// it records the erasures in the control ledger, also if the ledger is rotated in the meantime.
     ///
     /// After an error, or once `stop` completes, the current batch is awaited and no further one is sent.
-    ///
-    /// # Errors
-    /// The first [`Error`] of a transaction. Others may have been committed.
-    pub async fn execute(
-        &self,
-        ledger: &Ledger,
-        stop: impl Future<Output = ()>,
-        mut erased: impl FnMut(usize),
-    ) -> Result<(), Error> {
-        let mut stop = pin!(stop);
-        erase(ledger, rounds(&self.targets), &mut || stop.as_mut().now_or_never().is_some(), &mut erased)
-            .await
-    }
-}
-
-impl TrailPlan {
-    /// Erases the values as [`Plan::execute`] does. For a rotated ledger, it records the erasures in the control ledger, also if the
-    /// ledger is rotated in the meantime.
     ///
     /// # Errors
     /// The first error of a transaction. Others may have been committed.

@@ -2,8 +2,7 @@
 //!
 //! [`plan_trail`] reads the logs without values and finds the revisions that a [`Selection`] matches and that are not erased yet.
 //! [`TrailPlan::execute`] erases exactly those, so a value that is written after the plan was confirmed is never affected. The logs
-//! are the only state: after an interruption, a new plan contains what is left. [`plan()`] does the same for a ledger that was
-//! never rotated.
+//! are the only state: after an interruption, a new plan contains what is left.
 //!
 //! A rotated ledger takes no transactions, so its erasures are recorded in the trail's control ledger. The values are destroyed when the
 //! ledger is archived and dropped ([`retire()`]), or when its archive is rewritten ([`apply_erasures`]).
@@ -14,6 +13,7 @@ mod execute;
 mod list;
 mod on_nodes;
 mod plan;
+mod report;
 mod retire;
 mod scope;
 mod select;
@@ -27,7 +27,8 @@ pub use execute::Executed;
 pub(crate) use execute::record_erasures;
 pub use list::{List, ListForm, Row, read_list, read_rows, write_list, write_rows};
 pub(crate) use on_nodes::Destruction;
-pub use plan::{LedgerPlan, Plan, TrailPlan, plan, plan_trail};
+pub use plan::{LedgerPlan, TrailPlan, plan_trail};
+pub use report::{Report, Sampled};
 pub use retire::{Retired, retire};
 pub use scope::Scope;
 pub use select::{Place, Selected, Selection, Target};

@@ -12,31 +12,18 @@ use super::on_nodes::Destruction;
 use super::scope::Scope;
 use super::select::{Scan, Selected, Selection, Target};
 
-/// The values that will be erased in a ledger that was never rotated.
-#[derive(Debug, Clone, Default)]
-pub struct Plan {
-    /// The values, in the order of the log if it was read.
-    pub targets: Vec<Target>,
-    /// The number of different keys among them.
-    pub keys: usize,
-    /// How many of them are the latest write of their key. `None` if the caller may not read the log, so that the list was taken
-    /// as it is, and may include values that are erased already.
-    pub current: Option<usize>,
-    /// The number of values that match, but are left out because their keys are protected.
-    pub protected: usize,
-}
-
-/// The values that will be erased in a trail.
+/// The values that will be erased in a ledger or a trail.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct TrailPlan {
     /// The ledgers that were searched, oldest first.
     pub ledgers: Vec<LedgerPlan>,
-    /// As [`Plan::keys`].
+    /// The number of different keys among the values.
     pub keys: usize,
-    /// As [`Plan::current`]. A write in a ledger that was not searched is not considered.
+    /// How many of them are the latest write of their key in the ledgers that were searched. `None` if the caller may not read the log,
+    /// so that the list was taken as it is, and may include values that are erased already.
     pub current: Option<usize>,
-    /// As [`Plan::protected`].
+    /// The number of values that match, but are left out because their keys are protected.
     pub protected: usize,
     /// The number of rows that were not found, and that may be in a ledger outside [`Selection::written`].
     pub unlocated: usize,
@@ -70,17 +57,6 @@ impl TrailPlan {
     pub fn count(&self) -> usize {
         self.ledgers.iter().map(|part| part.values.len()).sum()
     }
-}
-
-/// Finds the values that match and are not erased yet, in a ledger that was never rotated.
-///
-/// # Errors
-/// As [`plan_trail`].
-pub async fn plan(ledger: &Ledger, selection: &Selection) -> Result<Plan, RetentionError> {
-    let TrailPlan { ledgers, keys, current, protected, .. } =
-        plan_trail(&Scope::unrotated(ledger), selection, None).await?;
-    let targets = ledgers.into_iter().flat_map(|part| part.values).map(|value| value.target).collect();
-    Ok(Plan { targets, keys, current, protected })
 }
 
 /// Finds the values that match and are not erased yet. `rows` adds to [`Selection::listed`]. A row without a ledger is looked up in all.

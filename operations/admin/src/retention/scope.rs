@@ -19,14 +19,10 @@ impl Scope {
         let first = names::split(ledger.name()).0;
         let trail = Box::pin(Trail::open(&ledger.client().ledger(first))).await?;
         if !trail.members().iter().any(|member| member.ledger.name() == ledger.name()) {
-            return Ok(Self::unrotated(ledger));
+            return Ok(Self { trail: Trail::single(ledger), only: None });
         }
         let only = (is_single || first != ledger.name()).then(|| ledger.name().to_owned());
         Ok(Self { trail, only })
-    }
-
-    pub(super) fn unrotated(ledger: &Ledger) -> Self {
-        Self { trail: Trail::single(ledger), only: None }
     }
 
     /// The whole trail.

@@ -1,22 +1,33 @@
 //! Makes a new or existing ledger the start of a trail.
 
-use quorate_client::{AccessChange, Client, Error, Grant, LedgerInfo, Principal};
+use quorate_client::{AccessChange, Client, Error, LedgerInfo, Principal};
 use quorate_trail::{Trail, names};
+use serde::Serialize;
 
 use super::checks::{find, missing_signature_requirements, refuse_frozen, refuse_notary_records};
 use super::error::TrailError;
 use crate::access::{change, missing_grants, owns_control};
 use crate::hardening::require_signatures;
 
-/// What [`create`] changed. Everything is empty if the trail was complete.
-#[derive(Debug, Clone, Default, PartialEq)]
+/// What [`create`] changed, and the document `trail_creation`.
+#[derive(Debug, Clone, Default, Serialize)]
+#[expect(missing_docs, reason = "docs/documents.md describes the fields")]
 pub struct Created {
-    /// The ledgers that were created.
-    pub ledgers: Vec<String>,
-    /// The grants that were added, each with its principal.
-    pub grants: Vec<(String, Grant)>,
-    /// The names and patterns for which signatures are now required.
+    pub trail: String,
+    pub changed: bool,
+    pub created_ledgers: Vec<String>,
     pub signed_ledgers: Vec<String>,
+    pub grants: Vec<Granted>,
+}
+
+/// A grant that was added.
+#[derive(Debug, Clone, Serialize)]
+#[expect(missing_docs, reason = "docs/documents.md describes the fields")]
+pub struct Granted {
+    pub principal: String,
+    pub role: String,
+    pub ledger: String,
+    pub prefix: String,
 }
 
 /// Creates the first ledger and the control ledger where they are missing, and extends the roles and the signature requirement of
@@ -27,7 +38,10 @@ pub async fn create(client: &Client, name: &str) -> Result<Created, TrailError> 
     client.list_access().await?;
     // The restriction comes before the grants, so that an interruption leaves nothing more open than the first ledger.
     let (trail, created) = create_ledgers(client, name).await?;
-    Ok(Created { grants: extend_grants(&trail).await?, ..created })
+    let grants = extend_grants(&trail).await?;
+    let changed =
+        !(created.created_ledgers.is_empty() && created.signed_ledgers.is_empty() && grants.is_empty());
+    Ok(Created { trail: name.to_owned(), changed, grants, ..created })
 }
 
 /// The part of [`create`] that changes no roles.
@@ -38,7 +52,7 @@ pub(crate) async fn create_ledgers(client: &Client, name: &str) -> Result<(Trail
     let mut created = Created::default();
     for ledger in [name, &names::control(name)] {
         if find(&ledgers, ledger).is_none() && create_ledger(client, ledger).await? {
-            created.ledgers.push(ledger.to_owned());
+            created.created_ledgers.push(ledger.to_owned());
         }
     }
     created.signed_ledgers = missing_signature_requirements(&trail).await?;
@@ -86,15 +100,20 @@ pub(crate) async fn create_ledger(client: &Client, name: &str) -> Result<bool, E
 }
 
 /// Each change names the revision that it was decided on, so a concurrent revocation is never undone.
-async fn extend_grants(trail: &Trail) -> Result<Vec<(String, Grant)>, TrailError> {
-    let mut added = Vec::new();
+async fn extend_grants(trail: &Trail) -> Result<Vec<Granted>, TrailError> {
+    let mut added = Vec::<Granted>::new();
     change(trail.client(), |now| {
         let mut principals = Vec::new();
         for principal in &now.principals {
             let missing = missing_grants(trail.name(), trail.is_rotated(), &principal.grants);
             if !missing.is_empty() {
-                added.retain(|(name, _)| *name != principal.name);
-                added.extend(missing.iter().map(|grant| (principal.name.clone(), grant.clone())));
+                added.retain(|granted| granted.principal != principal.name);
+                added.extend(missing.iter().map(|grant| Granted {
+                    principal: principal.name.clone(),
+                    role: grant.role.clone(),
+                    ledger: grant.ledger.clone(),
+                    prefix: String::from_utf8_lossy(&grant.key_prefix).into_owned(),
+                }));
                 principals.push(Principal {
                     grants: [&principal.grants[..], &missing].concat(),
                     ..principal.clone()

@@ -9,14 +9,16 @@ use std::time::Duration;
 use quorate_archive::ArchiveError;
 use quorate_archive_s3::Location;
 use quorate_base::time::clock;
+use quorate_client::report::as_time;
 use quorate_client::{Client, Micros, ReadOptions};
 use quorate_core::name::LedgerName;
 use quorate_core::system::access::LEDGER_PREFIX;
 use quorate_trail::{Erasures, Member, Trail};
+use serde::Serialize;
 
 use super::checks::find;
 use super::error::TrailError;
-use super::rotate::{NotaryRecords, Repaired, check, plan_repair, repair, rotate};
+use super::rotate::{NotaryRecords, Rotation, advance, check, plan_repair, repair};
 use super::schedule::Period;
 use crate::backup::{BackupError, below};
 use crate::retention::{ArchiveAccess, ArchiveErasures, Destruction, apply_erasures_in, retire};
@@ -46,23 +48,35 @@ pub struct Archiving {
     pub work_dir: PathBuf,
 }
 
-/// What [`maintain`] did, or would do in a dry run.
-#[derive(Default)]
+/// What [`maintain`] did, or would do in a dry run, and the document `trail_maintenance`.
+#[derive(Default, Serialize)]
 pub struct Maintained {
-    /// What earlier runs had left undone.
-    pub repaired: Repaired,
-    /// The ledger that was rotated.
-    pub rotated: Option<String>,
+    /// What was repaired and rotated.
+    #[serde(flatten)]
+    pub rotation: Rotation,
+    /// Whether nothing was changed.
+    pub dry_run: bool,
     /// When the next rotation is due.
+    #[serde(serialize_with = "as_time")]
     pub next_rotation: Micros,
-    /// The ledgers that were archived and dropped, each with the location of its archive.
-    pub dropped: Vec<(String, String)>,
+    /// The ledgers that were archived and dropped.
+    pub dropped: Vec<Dropped>,
     /// Whether archiving was left to another run, which holds the lock.
-    pub is_busy: bool,
+    pub busy: bool,
     /// The state of the erasures in rotated ledgers. `None` if it was not examined.
-    pub erasures: Option<ArchiveErasures>,
+    pub archives: Option<ArchiveErasures>,
     /// The steps that failed. The others were still carried out.
+    #[serde(skip)]
     pub failures: Vec<(Step, TrailError)>,
+}
+
+/// A ledger that was archived and dropped.
+#[derive(Debug, Serialize)]
+pub struct Dropped {
+    /// Its name.
+    pub ledger: String,
+    /// The location of its archive.
+    pub archive: String,
 }
 
 /// A part of [`maintain`] that can fail on its own.
@@ -85,11 +99,11 @@ pub async fn maintain(
 ) -> Result<Maintained, TrailError> {
     // A timer with the wrong key must fail at once, and not only at the end of the month.
     trail.client().list_access().await?;
-    let repaired = match schedule.dry_run {
+    let rotation = match schedule.dry_run {
         true => Box::pin(plan_repair(trail)).await?,
         false => Box::pin(repair(trail)).await?,
     };
-    let mut done = Maintained { repaired, ..Maintained::default() };
+    let mut done = Maintained { rotation, dry_run: schedule.dry_run, ..Maintained::default() };
     done.next_rotation = schedule.every.end(start_of_current(trail).await?);
     if done.next_rotation <= clock::now() {
         let current = trail.current().name().to_owned();
@@ -100,11 +114,11 @@ pub async fn maintain(
     if let Some(archiving) = &schedule.archiving {
         Box::pin(archive_due(trail, schedule, archiving, &mut done, on_archive)).await?;
     }
-    if !schedule.dry_run && !done.is_busy {
+    if !schedule.dry_run && !done.busy {
         let rotated = trail.members_between(schedule.since, None).filter(|member| member.rotation.is_some());
         let ledgers: Vec<_> = rotated.map(|member| member.ledger.name().to_owned()).collect();
         match Box::pin(apply_erasures_in(trail, &ledgers, &schedule.access)).await {
-            Ok(erasures) => done.erasures = Some(erasures),
+            Ok(erasures) => done.archives = Some(erasures),
             Err(error) => done.failures.push((Step::Erase, error.into())),
         }
     }
@@ -116,18 +130,17 @@ async fn rotate_current(
     schedule: &Schedule,
     done: &mut Maintained,
 ) -> Result<(), TrailError> {
-    let current = trail.current().name().to_owned();
     let start = if schedule.dry_run {
         check(trail, NotaryRecords::Refuse).await?;
+        done.rotation.rotated = Some(trail.current().name().to_owned());
         clock::now()
     } else {
         // A ledger whose rotation fails halfway must not be dropped, so the trail advances only on success.
         let mut advanced = trail.clone();
-        rotate(&mut advanced, NotaryRecords::Refuse).await?;
+        advance(&mut advanced, NotaryRecords::Refuse, &mut done.rotation).await?;
         *trail = advanced;
         start_of_current(trail).await?
     };
-    done.rotated = Some(current);
     done.next_rotation = schedule.every.end(start);
     Ok(())
 }
@@ -166,8 +179,10 @@ async fn archive_due(
     let due: Vec<&str> = trail.members().iter().filter(is_due).map(|member| member.ledger.name()).collect();
     let directory = below(&archiving.to, short_id(client));
     if due.is_empty() || schedule.dry_run {
-        done.dropped =
-            due.iter().map(|name| ((*name).to_owned(), below(&directory, name).to_string())).collect();
+        done.dropped = due
+            .iter()
+            .map(|name| Dropped { ledger: (*name).to_owned(), archive: below(&directory, name).to_string() })
+            .collect();
         return Ok(());
     }
 
@@ -176,7 +191,7 @@ async fn archive_due(
     let _lock = match lock.and_then(|storage| Ok(storage.lock(&format!("_{}.lock", trail.name()))?)) {
         Ok(lock) => lock,
         Err(BackupError::Archive(ArchiveError::Busy { .. })) => {
-            done.is_busy = true;
+            done.busy = true;
             return Ok(());
         }
         Err(error) => {
@@ -189,7 +204,7 @@ async fn archive_due(
         let to = below(&directory, name);
         match Box::pin(retire(client, name, (&to, &archiving.work_dir), &schedule.access, |_| {})).await {
             Ok(retired) if retired.was_dropped => {}
-            Ok(retired) => done.dropped.push((name.to_owned(), retired.location)),
+            Ok(retired) => done.dropped.push(Dropped { ledger: name.to_owned(), archive: retired.location }),
             Err(error) => done.failures.push((Step::Archive(name.to_owned()), error.into())),
         }
     }

@@ -6,6 +6,7 @@
 use quorate_client::{Error, Ledger, LedgerInfo, ReadOptions};
 use quorate_keys::registry::TRAIL_ROTATED;
 use quorate_trail::{Trail, complete_rotations, names};
+use serde::Serialize;
 
 use super::checks::{
     find, refuse_frozen, refuse_notary_records, refuse_pending_restore, refuse_unextended_access,
@@ -14,22 +15,26 @@ use super::create::create_ledger;
 use super::error::TrailError;
 use crate::access::is_unwritten;
 
-/// What [`repair`] changed.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Repaired {
+/// What a rotation has changed, and the document `trail_rotation`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct Rotation {
+    /// The name of the trail.
+    pub trail: String,
+    /// The ledger that takes writes.
+    pub current: String,
+    /// The ledger that was frozen, unless no rotation was started.
+    pub rotated: Option<String>,
     /// The ledgers whose interrupted rotations were completed.
     pub completed: Vec<String>,
     /// The rotated ledgers that had been thawed, and are frozen again.
     pub refrozen: Vec<String>,
 }
 
-/// A rotation.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Rotated {
-    /// The ledger that is frozen.
-    pub ledger: String,
-    /// The ledger that follows it.
-    pub successor: String,
+impl Rotation {
+    fn of_repair(trail: &Trail, completed: Vec<String>, refrozen: Vec<String>) -> Self {
+        let current = trail.current().name().to_owned();
+        Self { trail: trail.name().to_owned(), current, rotated: None, completed, refrozen }
+    }
 }
 
 /// Whether [`rotate`] accepts a ledger that holds records of the notary.
@@ -41,8 +46,17 @@ pub enum NotaryRecords {
     Ignore,
 }
 
+/// Rotates the current ledger, and adds its successor to `trail`. If an earlier rotation was interrupted, this only completes that.
+pub async fn rotate(trail: &mut Trail, records: NotaryRecords) -> Result<Rotation, TrailError> {
+    let mut rotation = Box::pin(repair(trail)).await?;
+    if rotation.completed.is_empty() {
+        Box::pin(advance(trail, records, &mut rotation)).await?;
+    }
+    Ok(rotation)
+}
+
 /// Completes interrupted rotations, and freezes rotated ledgers that were thawed. Fails while a restore awaits acceptance.
-pub async fn repair(trail: &Trail) -> Result<Repaired, TrailError> {
+pub(super) async fn repair(trail: &Trail) -> Result<Rotation, TrailError> {
     let client = trail.client();
     refuse_pending_restore(client).await?;
     let ledgers = client.list_ledgers().await?;
@@ -55,15 +69,15 @@ pub async fn repair(trail: &Trail) -> Result<Repaired, TrailError> {
     for member in trail.members().iter().filter(|member| find(&ledgers, member.ledger.name()).is_none()) {
         create_ledger(client, member.ledger.name()).await?;
     }
-    Ok(Repaired { completed: Box::pin(complete_rotations(trail)).await?, refrozen })
+    Ok(Rotation::of_repair(trail, Box::pin(complete_rotations(trail)).await?, refrozen))
 }
 
 /// What [`repair`] would change.
-pub(super) async fn plan_repair(trail: &Trail) -> Result<Repaired, TrailError> {
+pub(super) async fn plan_repair(trail: &Trail) -> Result<Rotation, TrailError> {
     refuse_pending_restore(trail.client()).await?;
     let thawed = thawed(trail, &trail.client().list_ledgers().await?).await?;
     let completed = interrupted(trail).await?.into_iter().map(str::to_owned).collect();
-    Ok(Repaired { completed, refrozen: thawed.into_iter().map(|(name, _)| name.to_owned()).collect() })
+    Ok(Rotation::of_repair(trail, completed, thawed.into_iter().map(|(name, _)| name.to_owned()).collect()))
 }
 
 /// The last rotated ledger, if its rotation is incomplete.
@@ -92,20 +106,25 @@ async fn thawed<'a>(trail: &'a Trail, ledgers: &[LedgerInfo]) -> Result<Vec<(&'a
 
 /// Rotates the current ledger of a trail that was [repaired](repair), and adds its successor to `trail`. If another process rotates
 /// that ledger first, its rotation is the result. No role is ever granted.
-pub async fn rotate(trail: &mut Trail, records: NotaryRecords) -> Result<Rotated, TrailError> {
+pub(super) async fn advance(
+    trail: &mut Trail,
+    records: NotaryRecords,
+    rotation: &mut Rotation,
+) -> Result<(), TrailError> {
     let ledger = trail.current().clone();
     let position = trail.members().len();
     let frozen = Box::pin(cut_over(trail, records)).await;
     // Only the proven record counts: a freeze may succeed without a response, or be acknowledged without being executed.
     let refreshed = trail.refresh().await;
-    let Some(successor) = trail.members().get(position) else {
+    if trail.members().len() <= position {
         frozen?;
         refreshed?;
         return Err(TrailError::NotRotated(ledger.name().to_owned()));
-    };
-    let successor = successor.ledger.name().to_owned();
+    }
     Box::pin(complete_rotations(trail)).await?;
-    Ok(Rotated { ledger: ledger.name().to_owned(), successor })
+    rotation.rotated = Some(ledger.name().to_owned());
+    rotation.current = trail.current().name().to_owned();
+    Ok(())
 }
 
 /// Checks everything that a rotation requires, and returns the revision of the current ledger's freeze record.

@@ -7,25 +7,44 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_archive::{ArchiveError, Block, Export};
 use quorate_client::{DroppedLedger, Error, Ledger, LogIndex, Micros, OpKind, ReadOptions, TreeSize};
+use quorate_core::report::text;
 use quorate_keys::registry::TRAIL_LINK;
 use quorate_trail::{Erasures, EventRef, Link, Member, Trail};
+use serde::{Serialize, Serializer};
 
 use super::checks::find;
 use super::error::TrailError;
 use super::rotate::interrupted;
+use super::show::Tenure;
 use crate::backup::BackupError;
 use crate::retention::{ArchiveAccess, Destruction};
 
+/// The document `trail_verification`.
+#[derive(Debug, Clone, Serialize)]
+pub struct Verification {
+    /// The name of the trail.
+    pub trail: String,
+    /// Whether no ledger has a problem.
+    pub verified: bool,
+    /// The ledgers that have expired, or were rotated too early.
+    pub skipped: Vec<String>,
+    /// The others, oldest first.
+    pub ledgers: Vec<VerifiedLedger>,
+}
+
 /// The result for one ledger of a trail.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize)]
 pub struct VerifiedLedger {
-    /// Its name.
-    pub name: String,
+    /// Its name and its period.
+    #[serde(flatten)]
+    pub tenure: Tenure,
     /// Its proven size.
+    #[serde(serialize_with = "text")]
     pub size: TreeSize,
     /// Where its archive was looked for, if it was dropped.
     pub archive: Option<String>,
     /// How many erased values it still holds.
+    #[serde(serialize_with = "text")]
     pub pending_erasures: usize,
     /// What is wrong with it.
     pub problems: Vec<Problem>,
@@ -59,6 +78,21 @@ impl Problem {
     }
 }
 
+impl Serialize for Problem {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let kind = match self {
+            Self::Missing(_) => "missing",
+            Self::Altered(_) => "altered",
+            Self::Grown => "grown",
+            Self::Unlinked(_) => "unlinked",
+            Self::Unreadable(_) => "unreadable",
+            Self::Thawed => "thawed",
+            Self::Interrupted => "interrupted",
+        };
+        serializer.collect_map([("kind", kind), ("message", &self.to_string())])
+    }
+}
+
 /// Verifies the ledgers that were current at or after `since` and have not expired, oldest first. `on_ledger` is told of each before it is verified. File
 /// operations block the calling thread.
 pub async fn verify(
@@ -66,7 +100,7 @@ pub async fn verify(
     since: Option<Micros>,
     access: &ArchiveAccess,
     mut on_ledger: impl FnMut(&str),
-) -> Result<Vec<VerifiedLedger>, TrailError> {
+) -> Result<Verification, TrailError> {
     let erasures = Erasures::read(trail).await?;
     let destruction = Destruction::read(trail.client()).await?;
     let ledgers = trail.client().list_ledgers().await?;
@@ -87,12 +121,19 @@ pub async fn verify(
             if is_interrupted && member.rotation.is_none() {
                 previous.problems.push(Problem::Interrupted);
             } else if !links.contains(&link) {
-                previous.problems.push(Problem::Unlinked(result.name.clone()));
+                previous.problems.push(Problem::Unlinked(result.tenure.name.clone()));
             }
         }
         results.push(result);
     }
-    Ok(results)
+    let examined: BTreeSet<_> = results.iter().map(|result| result.tenure.name.as_str()).collect();
+    let names = trail.members().iter().map(|member| member.ledger.name());
+    Ok(Verification {
+        trail: trail.name().to_owned(),
+        verified: results.iter().all(|result| result.problems.is_empty()),
+        skipped: names.filter(|name| !examined.contains(name)).map(str::to_owned).collect(),
+        ledgers: results,
+    })
 }
 
 struct Examined {
@@ -119,7 +160,7 @@ async fn examine(
         }
     };
     let mut result = VerifiedLedger {
-        name: name.to_owned(),
+        tenure: Tenure::of(member),
         size: end.size,
         archive: None,
         pending_erasures: 0,

@@ -7,7 +7,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures::TryStreamExt as _;
-use quorate_admin::retention::{Plan, RetentionError, Selection, Target, plan};
+use quorate_admin::retention::{RetentionError, Scope, Selection, Target, TrailPlan, plan_trail};
 use quorate_client::{Error, Ledger, LogIndex, LogRecord, Micros, OpKind, Revision, Transaction};
 use quorate_memory::MemoryCluster;
 
@@ -22,11 +22,15 @@ async fn values(ledger: &Ledger) -> BTreeSet<String> {
     puts.map(|put| format!("{}@{}", String::from_utf8_lossy(&put.key), put.revision)).collect()
 }
 
+async fn plan(ledger: &Ledger, selection: &Selection) -> Result<TrailPlan, RetentionError> {
+    Box::pin(plan_trail(&Scope::open(ledger, false).await?, selection, None)).await
+}
+
 /// Executes a plan, and returns the values that are gone afterwards, separated by spaces.
-async fn execute(ledger: &Ledger, plan: &Plan) -> String {
+async fn execute(ledger: &Ledger, plan: &TrailPlan) -> String {
     let before = values(ledger).await;
     let mut reported = 0;
-    plan.execute(ledger, pending(), |count| reported += count).await.unwrap();
+    plan.execute(pending(), |count| reported += count).await.unwrap();
     let erased: Vec<_> = before.difference(&values(ledger).await).cloned().collect();
     assert_eq!(reported, erased.len());
     erased.join(" ")
@@ -87,7 +91,7 @@ async fn a_value_must_meet_every_condition() {
             erased,
             "{selection:?}"
         );
-        assert_eq!(plan(&ledger, &selection).await.unwrap().targets, [], "{selection:?}");
+        assert_eq!(plan(&ledger, &selection).await.unwrap().count(), 0, "{selection:?}");
     }
 }
 
@@ -95,7 +99,7 @@ async fn a_value_must_meet_every_condition() {
 async fn a_plan_counts_what_the_administrator_confirms() {
     let (ledger, _) = history().await;
     let all = plan(&ledger, &Selection::default()).await.unwrap();
-    assert_eq!((all.targets.len(), all.keys, all.current, all.protected), (8, 5, Some(4), 1));
+    assert_eq!((all.count(), all.keys, all.current, all.protected), (8, 5, Some(4), 1));
 }
 
 #[tokio::test]
@@ -123,10 +127,10 @@ async fn an_interrupted_erasure_resumes() {
     let erased = Cell::new(0);
     let count = |batch| erased.set(erased.get() + batch);
     let once_begun = poll_fn(|_| if erased.get() == 0 { Poll::Pending } else { Poll::Ready(()) });
-    plan(&ledger, &prefix("many/")).await.unwrap().execute(&ledger, once_begun, count).await.unwrap();
+    plan(&ledger, &prefix("many/")).await.unwrap().execute(once_begun, count).await.unwrap();
     let rest = plan(&ledger, &prefix("many/")).await.unwrap();
-    assert!(!rest.targets.is_empty() && erased.get() + rest.targets.len() == 220, "{erased:?}");
-    rest.execute(&ledger, pending(), count).await.unwrap();
+    assert!(rest.count() > 0 && erased.get() + rest.count() == 220, "{erased:?}");
+    rest.execute(pending(), count).await.unwrap();
     assert_eq!(values(&ledger).await, BTreeSet::new());
 }
 
@@ -139,8 +143,10 @@ async fn only_certified_erasures_are_reported_and_each_only_once() {
 
     cluster.set_available(false);
     let impatient = cluster.builder().timeout(Duration::from_millis(50)).build().unwrap().ledger("default");
-    let result = all.execute(&impatient, pending(), |count| panic!("{count} values were reported")).await;
-    assert!(matches!(result, Err(Error::Unavailable { .. })), "{result:?}");
+    let mut stalled = all.clone();
+    stalled.ledgers[0].ledger = impatient;
+    let result = stalled.execute(pending(), |count| panic!("{count} values were reported")).await;
+    assert!(matches!(result, Err(RetentionError::Client(Error::Unavailable { .. }))), "{result:?}");
 
     cluster.set_available(true);
     cluster.lose_next_response();

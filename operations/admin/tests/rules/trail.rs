@@ -8,7 +8,7 @@ use quorate_memory::MemoryCluster;
 use quorate_trail::{Link, Trail, complete_rotations};
 
 async fn problems(trail: &Trail) -> String {
-    let ledgers = Box::pin(verify(trail, None, &ArchiveAccess::default(), |_| {})).await.unwrap();
+    let ledgers = Box::pin(verify(trail, None, &ArchiveAccess::default(), |_| {})).await.unwrap().ledgers;
     format!("{:?}", ledgers.iter().flat_map(|ledger| &ledger.problems).collect::<Vec<_>>())
 }
 

@@ -40,8 +40,7 @@ pub struct Server {
 }
 
 /// The addresses of a URL's host if that is this machine. No resolver is asked, because it may ask the network even for `localhost`.
-#[must_use]
-pub fn loopback_addresses(url: &Url) -> Option<Vec<SocketAddr>> {
+pub(super) fn loopback_addresses(url: &Url) -> Option<Vec<SocketAddr>> {
     let addresses: Vec<IpAddr> = match url.host_str()? {
         "localhost" => vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()],
         host => vec![

@@ -27,7 +27,7 @@ impl Scope {
 
     /// `_system` vouches for every ledger of its cluster, so the policy alone does not keep one from passing as another.
     pub(crate) fn check_name(&self, policy: &Policy, summary: &Summary) -> Result<(), VerifyError> {
-        let trail = summary.trail.as_ref().filter(|trail| !trail.is_single_ledger);
+        let trail = summary.whole_trail();
         let ledger = ledger_of(&summary.checkpoint.checkpoint().origin);
         let (kind, name) = trail.map_or(("ledger", ledger), |trail| ("trail", &trail.name));
         let other = |wanted| Err(VerifyError::OtherLedger { found: format!("{kind} {name}"), wanted });

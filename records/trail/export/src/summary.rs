@@ -1,7 +1,12 @@
 //! What an exported range contains, and how far it is known to be complete.
 
+use quorate_base::time::rfc3339;
+use quorate_client::report::Checkpoint;
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::Micros;
+use quorate_core::report::Text;
+use serde::ser::SerializeMap as _;
+use serde::{Serialize, Serializer};
 
 use crate::streams::Streams;
 
@@ -9,7 +14,8 @@ use crate::streams::Streams;
 const CLOCK_MARGIN_S: u64 = 60;
 
 /// What shows that no later transaction belongs to a range.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
 pub enum End {
     /// The log has a leaf after the range. Commit times never decrease, so this is a proof. So is the drop record of a trail's
     /// rotated ledger.
@@ -21,7 +27,7 @@ pub enum End {
     Open,
 }
 
-/// An exported range.
+/// An exported range, and the document `range`.
 #[derive(Debug, Clone)]
 pub struct Summary {
     /// The first commit time that belongs to the range.
@@ -51,11 +57,12 @@ pub struct Summary {
 }
 
 /// The ledgers of a trail's range.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize)]
 pub struct TrailSummary {
     /// The name of the trail.
     pub name: String,
     /// Whether the range is of one ledger of the trail, and says nothing about the others.
+    #[serde(skip)]
     pub is_single_ledger: bool,
     /// The ledgers that were current during the range, oldest first.
     pub ledgers: Vec<String>,
@@ -63,7 +70,55 @@ pub struct TrailSummary {
     pub complete_until_ledger: String,
 }
 
+impl Serialize for Summary {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let streams = (!self.streams.is_all()).then(|| Vec::from_iter(self.streams.names()));
+        let mut map = serializer.serialize_map(None)?;
+        map.serialize_entry("since", &self.start().map(rfc3339))?;
+        map.serialize_entry("complete_until", &rfc3339(self.complete_until))?;
+        map.serialize_entry("end", &self.end)?;
+        map.serialize_entry("transactions", &Text(self.transactions))?;
+        map.serialize_entry("rows", &Text(self.rows))?;
+        map.serialize_entry("erased", &Text(self.erased))?;
+        map.serialize_entry("verified", &true)?;
+        map.serialize_entry("checkpoint", &Checkpoint::of(&self.checkpoint))?;
+        map.serialize_entry("trail", &self.whole_trail())?;
+        map.serialize_entry("streams", &streams)?;
+        map.end()
+    }
+}
+
 impl Summary {
+    /// `None` if the range begins with the ledger.
+    pub fn start(&self) -> Option<Micros> {
+        Some(self.since).filter(|since| since.get() > 0)
+    }
+
+    /// `None` if the range is only of the ledger of its checkpoint.
+    pub fn whole_trail(&self) -> Option<&TrailSummary> {
+        self.trail.as_ref().filter(|trail| !trail.is_single_ledger)
+    }
+
+    /// The rotated ledger whose end is not proven, if later ledgers follow it in the range.
+    pub fn unended_ledger(&self) -> Option<&str> {
+        let trail = self.trail.as_ref()?;
+        (trail.ledgers.last() != Some(&trail.complete_until_ledger)).then_some(&trail.complete_until_ledger)
+    }
+
+    /// How the range falls short of a time that its verifier requires.
+    pub fn shortfall(&self, time: Micros) -> Option<String> {
+        let trail = self.trail.as_ref();
+        let (limit, own, ledger) = if time < self.since {
+            ("begins at", self.since, trail.and_then(|trail| trail.ledgers.first()))
+        } else if time > self.complete_until {
+            ("is complete only until", self.complete_until, trail.map(|trail| &trail.complete_until_ledger))
+        } else {
+            return None;
+        };
+        let ledger = ledger.map(|ledger| format!(" in ledger {ledger}")).unwrap_or_default();
+        Some(format!("it {limit} {}{ledger}, so it does not reach {}", rfc3339(own), rfc3339(time)))
+    }
+
     /// A range without rows, which is open until [`Summary::close`] is called.
     pub(crate) const fn new(since: Micros, checkpoint: CertifiedCheckpoint, streams: Streams) -> Self {
         Self {
