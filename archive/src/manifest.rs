@@ -144,6 +144,11 @@ struct SegmentFile {
 }
 
 impl Manifest {
+    /// The number of leaves in all ledgers, including the dropped ones.
+    pub fn leaves(&self) -> u64 {
+        self.all_ledgers().map(|ledger| ledger.checkpoint().size.get()).sum()
+    }
+
     /// Reads the manifest from storage; `None` if there is none.
     pub(crate) fn load(storage: &dyn Storage) -> Result<Option<Self>, ArchiveError> {
         let Some(bytes) = storage.read(MANIFEST)? else {

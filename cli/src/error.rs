@@ -30,11 +30,7 @@ use crate::clock_skew;
 use crate::output::text;
 
 mod apply;
-mod events;
-mod mirror;
-mod range;
 mod settings;
-mod trail;
 
 /// How the program ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -129,10 +125,6 @@ pub(crate) enum CliError {
     ReaderGone,
 }
 
-/// The advice to a reader that has seen entries which a restore lost.
-pub(crate) const RECONCILE: &str = "give this range to the cluster's administrators, who reapply lost untrusts and erasures with `quorate backup \
-    reconcile` and finish with `quorate backup accept` (docs/operations/restore.md)";
-
 /// Lets `?` convert errors that implement [`Diagnose`]: `crate::error::diagnosed!(quorate_notary::Error);`.
 macro_rules! diagnosed {
     ($($error:ty),+ $(,)?) => {$(
@@ -153,6 +145,8 @@ diagnosed!(
     quorate_sigstore::Error,
     quorate_gateway::GatewayError,
 );
+
+diagnosed!(quorate_events::Error, quorate_mirror::Error, quorate_range::ExportError, quorate_trail::Error);
 
 diagnosed!(ClientError, quorate_client::files::FileError, quorate_archive::ArchiveError);
 

@@ -4,7 +4,6 @@
 //! asked to stop, or with `--once` at the end of the log; 10, and a file in the evidence directory, when something does not
 //! match.
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -20,7 +19,7 @@ use quorate_core::name::{ClusterOrigin, LedgerName};
 use serde::Serialize;
 
 use crate::args::{ArchiveArgs, Global, TrailArgs, parse_nonzero_duration};
-use crate::error::{CliError, Exit, RECONCILE};
+use crate::error::{CliError, Exit};
 use crate::evidence;
 use crate::output::{Output, Table};
 use crate::process::StopSignal;
@@ -139,6 +138,8 @@ enum Command {
 struct Document {
     ledgers: Vec<AuditedLedger>,
 }
+
+crate::error::diagnosed!(SuccessionError, quorate_audit::WitnessKeyError);
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     match &args.command {
@@ -290,28 +291,8 @@ fn stopped(global: &Global, error: ServiceError) -> CliError {
 
 fn not_carried_over(global: &Global, error: SuccessionError) -> CliError {
     match error {
-        SuccessionError::Lost(ref losses) => {
-            let options: BTreeSet<_> =
-                losses.iter().map(|loss| format!(" --accept-loss {}", loss.origin.cluster())).collect();
-            let next = format!(
-                "{RECONCILE}. Then run this command with{}, which audits the ledger again from its beginning. Keep the directory, \
-                 because it records what the witness key has signed",
-                options.into_iter().collect::<String>()
-            );
-            CliError::failed(error, next)
-        }
-        SuccessionError::Unrelated { ref audited, .. } => {
-            let next = format!(
-                "check --dir and the policy. A restore by an earlier release can only be proven with the policy of _system and the \
-                 right to read it. To give up the earlier audit, add --accept-loss {}",
-                audited.cluster()
-            );
-            CliError::failed(error, next)
-        }
         SuccessionError::Forked { name, finding } => failed(global, &name, AuditError::from(finding).into()),
-        SuccessionError::Client(error) => error.into(),
-        SuccessionError::File(error) => error.into(),
-        SuccessionError::Store(error) => CliError::other(error),
+        error => error.into(),
     }
 }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use clap::Subcommand;
 use quorate_base::files::{self, Readers};
 use quorate_base::time::clock::Stopwatch;
-use quorate_bench::{Config, Error, Failed, Failures, Measurement, Target};
+use quorate_bench::{Config, Failed, Failures, Measurement, Target};
 use quorate_client::{Client, MemoryTrust};
 
 use crate::args::Global;
@@ -54,6 +54,8 @@ enum Command {
     /// Run a workload at several client counts or request rates, and chart the results
     Sweep(SweepArgs),
 }
+
+crate::error::diagnosed!(quorate_bench::Error);
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     online(global, async |session| match &args.command {
@@ -157,25 +159,5 @@ fn exit(measurement: &Measurement) -> Exit {
         _ if measurement.is_untrusted() => Exit::Unverified,
         0 if measurement.first_error.is_some() => Exit::Error,
         _ => Exit::Done,
-    }
-}
-
-impl From<Error> for CliError {
-    fn from(error: Error) -> Self {
-        match error {
-            Error::Client(error) => (*error).into(),
-            Error::TooFewKeys { keys, batch } => Self::usage(
-                format!("--keys {keys} is less than --batch {batch}, and a transaction writes each key once"),
-                "give at least as many --keys as --batch, or leave out --keys",
-            ),
-            Error::KeyTooShort { key_bytes, prefix } => Self::usage(
-                format!(
-                    "--key-bytes {key_bytes} leaves {} bytes after the prefix {prefix:?}, too few for that many keys",
-                    key_bytes.saturating_sub(prefix.len())
-                ),
-                "give a larger --key-bytes, a shorter --prefix, or fewer --keys",
-            ),
-            error => Self::other(error),
-        }
     }
 }

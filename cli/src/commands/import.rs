@@ -8,7 +8,8 @@ mod table;
 use std::sync::{Mutex, PoisonError};
 
 use indicatif::ProgressBar;
-use quorate_import::{Error, ErrorKind, Event, Options, Report, Source};
+use quorate_core::failure::Diagnose as _;
+use quorate_import::{Error, Event, Options, Report, Source};
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
@@ -122,28 +123,9 @@ fn printer(output: Output) -> impl Fn(Event<'_>) + Send + Sync {
 
 impl From<Error> for CliError {
     fn from(error: Error) -> Self {
-        match error {
-            Error::Source { kind, message, hint } => {
-                let exit = match kind {
-                    ErrorKind::Rejected | ErrorKind::Other => Exit::Error,
-                    ErrorKind::InvalidOptions => Exit::Usage,
-                    ErrorKind::Unavailable => Exit::Unavailable,
-                    ErrorKind::Unverified => Exit::Unverified,
-                };
-                Self::Message { exit, message, next: hint }
-            }
-            Error::Client(error) => (*error).into(),
-            Error::File(error) => error.into(),
-            Error::Storage(error) => error.into(),
-            Error::Incomplete { written, source } => {
-                let source = Self::from(*source);
-                let next = match source.exit() {
-                    (exit, Some(next)) if exit != Exit::Unavailable => next,
-                    _ => "run the same command again: it continues, and writes nothing twice".to_owned(),
-                };
-                let done = format!("entries imported before that: {}", text::thousands(written));
-                Self::Partly { done, source: Box::new(source), next }
-            }
-        }
+        let next = error.diagnose().next.unwrap_or_default();
+        let Error::Incomplete { written, source } = error else { return Self::Diagnosed(Box::new(error)) };
+        let done = format!("entries imported before that: {}", text::thousands(written));
+        Self::Partly { done, source: Box::new((*source).into()), next }
     }
 }

@@ -1,9 +1,9 @@
 //! `quorate ledger`: creates, lists, freezes, archives and drops ledgers.
 
 use clap::Subcommand;
+use quorate_admin::ledgers::Listing;
 use quorate_client::{Error, LedgerInfo};
 use quorate_trail::names;
-use serde::Serialize;
 
 use crate::args::{Global, IfNotExists};
 use crate::confirm::confirm;
@@ -123,62 +123,6 @@ struct Change {
     expect_revision: Option<u64>,
 }
 
-/// The document `ledgers`.
-#[derive(Debug, Serialize)]
-struct Document {
-    ledgers: Vec<Ledger>,
-    /// Whether the registry in `_system` proves names, keys and freeze states. Sizes are reported by one node.
-    verified: bool,
-}
-
-#[derive(Debug, Serialize)]
-struct Ledger {
-    name: String,
-    origin: String,
-    log_vkey: String,
-    size: Option<String>,
-    frozen: bool,
-    /// `null`: it was never frozen.
-    freeze: Option<Freeze>,
-    /// The location of its archive; `null` unless it was dropped.
-    archive: Option<String>,
-    /// Whether the retention of the dropped ledger has ended.
-    expired: bool,
-    /// The next ledger of its trail; `null` unless a rotation has frozen it.
-    rotated_to: Option<String>,
-}
-
-/// The last decision of an operator.
-#[derive(Debug, Serialize)]
-struct Freeze {
-    frozen: bool,
-    reason: String,
-    revision: String,
-}
-
-impl Ledger {
-    fn of(ledger: &LedgerInfo) -> Self {
-        let freeze = ledger.freeze.as_ref().filter(|freeze| freeze.frozen);
-        Self {
-            name: ledger.name.clone(),
-            origin: ledger.origin.clone(),
-            log_vkey: ledger.log_vkey.clone(),
-            size: ledger.size.map(|size| size.to_string()),
-            frozen: ledger.is_frozen(),
-            freeze: ledger.freeze.as_ref().map(|freeze| Freeze {
-                frozen: freeze.frozen,
-                reason: freeze.reason.clone(),
-                revision: freeze.revision.to_string(),
-            }),
-            archive: ledger.archive.clone(),
-            expired: ledger.is_expired,
-            rotated_to: freeze
-                .and_then(|freeze| names::successor(&ledger.name, &freeze.reason))
-                .map(str::to_owned),
-        }
-    }
-}
-
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     match &args.command {
         Command::Verify(args) => archive::verify(global, args),
@@ -222,13 +166,12 @@ async fn carry_out(session: &Session, command: &Command) -> Result<Exit, CliErro
         }
         _ => (client.list_ledgers().await?, String::new()),
     };
-    let verified = ledgers.iter().all(|ledger| ledger.verified);
-    let document = Document { ledgers: ledgers.iter().map(Ledger::of).collect(), verified };
+    let document = Listing::of(&ledgers);
     session.output.result("ledgers", &document, table)?;
     if !done.is_empty() {
         session.output.hint(&done);
     }
-    if !verified {
+    if !document.verified {
         session.output.warn(
             "names, keys and states are unverified, reported by one node: the policy does not list the ledger _system, whose \
              registry proves them (add its policy file with --policy)",
@@ -273,18 +216,11 @@ async fn refuse_rotated(session: &Session, name: &str) -> Result<(), CliError> {
     ))
 }
 
-fn table(document: &Document) -> String {
+fn table(document: &Listing) -> String {
     let mut table = Table::new(["NAME", "SIZE", "STATE", "ORIGIN"]);
     let mut notes = String::new();
     for ledger in &document.ledgers {
-        let state = match (&ledger.archive, ledger.frozen) {
-            (Some(_), _) if ledger.expired => "expired",
-            (Some(_), _) => "dropped",
-            (None, true) if ledger.rotated_to.is_some() => "rotated",
-            (None, true) => "frozen",
-            (None, false) => "open",
-        };
-        table.row([&ledger.name, ledger.size.as_deref().unwrap_or_default(), state, &ledger.origin]);
+        table.row([&ledger.name, ledger.size.as_deref().unwrap_or_default(), ledger.state(), &ledger.origin]);
         // A trail has a ledger for each month, and `trail show` lists their details.
         if ledger.rotated_to.is_some() && document.ledgers.len() > 1 {
             continue;
@@ -306,13 +242,15 @@ fn table(document: &Document) -> String {
 
 #[cfg(test)]
 mod tests {
+    use quorate_admin::ledgers::{Freeze, Ledger};
+
     use super::*;
     use crate::output::golden::{compact, some};
     use crate::output::json;
 
     #[test]
     fn the_document_keeps_its_form() {
-        let document = Document { ledgers: Vec::new(), verified: true };
+        let document = Listing { ledgers: Vec::new(), verified: true };
         let expected =
             "{\n  \"schema\": 1,\n  \"kind\": \"ledgers\",\n  \"ledgers\": [],\n  \"verified\": true\n}\n";
         assert_eq!(json::document("ledgers", &document).unwrap_or_default(), expected);
@@ -328,7 +266,7 @@ mod tests {
             expired: false,
             rotated_to: None,
         };
-        let document = Document { ledgers: vec![ledger(None), ledger(Some(freeze(true)))], verified: true };
+        let document = Listing { ledgers: vec![ledger(None), ledger(Some(freeze(true)))], verified: true };
         let expected = r#"{"schema": 1,"kind": "ledgers","ledgers": [{"name": "default","origin": "o","log_vkey": "o+1+2","size": "26","frozen": false,"freeze": null,"archive": null,"expired": false,"rotated_to": null},{"name": "default","origin": "o","log_vkey": "o+1+2","size": "26","frozen": true,"freeze": {"frozen": true,"reason": "full","revision": "1"},"archive": null,"expired": false,"rotated_to": null}],"verified": true}"#;
         assert_eq!(compact("ledgers", &document), expected);
     }

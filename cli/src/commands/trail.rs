@@ -79,6 +79,8 @@ struct Name {
     name: String,
 }
 
+crate::error::diagnosed!(quorate_admin::trail::TrailError);
+
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     match &args.command {
         // Creating a trail can always be repeated, and says if it changed nothing.

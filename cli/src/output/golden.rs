@@ -61,7 +61,7 @@ pub(crate) fn certified() -> (Policy, CertifiedCheckpoint) {
     let origin = Origin::parse("acme/0a1b2c3d/default").unwrap();
     let log = LogKey::derive(&[9; 32], &origin);
     let signed = quorate_client::Checkpoint {
-        origin: origin.to_string(),
+        origin: origin.as_str().to_owned(),
         size: TreeSize::new(26),
         root: Hash::new([0xab; 32]),
     };

@@ -2,15 +2,27 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_range::{End, Summary};
+use quorate_core::failure::Diagnose as _;
+use quorate_range::{End, Summary, VerifyError};
 
 use super::json::about;
 use super::{Output, text, time};
 use crate::error::{CliError, Exit};
 
-/// The step for a proof that does not show whether its idle ledger was rotated.
-pub(crate) const PROVE_ROTATION: &str = "ask for the range to be exported again with this release, by a client that can read _system; \
-                                         or add --single-ledger if you know that the ledger was not rotated";
+/// For `map_err` after verifying an exported range: names the file at fault.
+pub(crate) fn refused(rows: &Path, proof: &Path) -> impl FnOnce(VerifyError) -> CliError {
+    move |error| match error {
+        VerifyError::ReadRows(error) => CliError::io("read", rows)(error),
+        VerifyError::ReadProof(error) => CliError::io("read", proof)(error),
+        error => {
+            let file = if matches!(error, VerifyError::Row { .. }) { rows } else { proof };
+            CliError::unverified(
+                format!("{}: {error}", file.display()),
+                error.diagnose().next.unwrap_or_default(),
+            )
+        }
+    }
+}
 
 /// The default name of the proof file.
 pub(crate) fn proof_beside(rows: &Path) -> PathBuf {

@@ -42,6 +42,12 @@ pub struct Loss {
     pub indexes: Range<LogIndex>,
 }
 
+impl Loss {
+    /// The advice to a reader that has seen entries which a restore lost.
+    pub const RECONCILE: &'static str = "give this range to the cluster's administrators, who reapply lost untrusts and erasures with `quorate backup \
+        reconcile` and finish with `quorate backup accept` (docs/operations/restore.md)";
+}
+
 /// How the present cluster relates to what was [`Seen`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Continuity {

@@ -9,6 +9,7 @@
 //! | [`backup`] | back up a cluster, or archive a frozen ledger |
 //! | [`capacity`] | estimate the disk, memory and network that a workload needs |
 //! | [`hardening`] | harden a cluster, and maintain its administrator keys |
+//! | [`ledgers`] | describe the ledgers of a cluster |
 //! | [`policy`] | select the administrators that an exported trust policy names |
 //! | [`restore`] | reapply the untrusts, erasures and revocations that a restore has lost |
 //! | [`retention`] | erase many values by prefix, by age or from a list |
@@ -22,6 +23,7 @@ pub mod apply;
 pub mod backup;
 pub mod capacity;
 pub mod hardening;
+pub mod ledgers;
 pub mod policy;
 pub mod restore;
 pub mod retention;

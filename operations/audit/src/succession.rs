@@ -6,11 +6,13 @@
 //! Either step separates the old origin from the record of what the witness signed for it. The origin is therefore *retired*
 //! first, in `<ledger>.retired`, and the key never signs for it again. **If we crash** in between, the next start repeats the steps.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use quorate_client::files::{FileError, write_atomically};
 use quorate_client::{Client, Continuity, Error, LogIndex, Loss, Seen};
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_core::name::{ClusterOrigin, LedgerName, Origin};
 
 use crate::bookmark;
@@ -208,5 +210,32 @@ fn read_retired(path: &Path) -> Result<String, FileError> {
     match fs::read_to_string(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(String::new()),
         read => read.map_err(FileError::io("read", path)),
+    }
+}
+
+impl Diagnose for SuccessionError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::Lost(losses) => {
+                let options: BTreeSet<_> =
+                    losses.iter().map(|loss| format!(" --accept-loss {}", loss.origin.cluster())).collect();
+                Kind::Failed.advise(format!(
+        "{}. Then run this command with{}, which audits the ledger again from its beginning. Keep \
+                 the directory, because it records what the witness key has signed",
+        Loss::RECONCILE,
+        String::from_iter(options)
+    ))
+            }
+            Self::Unrelated { audited, .. } => Kind::Failed.advise(format!(
+                "check --dir and the policy. A restore by an earlier release can only be proven with the \
+                 policy of _system and the right to read it. To give up the earlier audit, add \
+                 --accept-loss {}",
+                audited.cluster()
+            )),
+            Self::Forked { .. } => Kind::Unverified.diagnosis(),
+            Self::Client(error) => error.diagnose(),
+            Self::File(error) => error.diagnose(),
+            Self::Store(_) => Kind::Failed.diagnosis(),
+        }
     }
 }

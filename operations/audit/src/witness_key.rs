@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use quorate_client::files::{FileError, create_directory, write_secret};
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_core::key::{CosignerKey, KeyError};
 
 const HEADER: &str = "quorate-witness/v1";
@@ -21,7 +22,7 @@ pub enum WitnessKeyError {
     Malformed(PathBuf),
     #[error("there is a key already, with the name {0}")]
     OtherName(String),
-    #[error(transparent)]
+    #[error("--name: {0}")]
     InvalidName(KeyError),
     #[error("the operating system gives no random bytes: {0}")]
     Random(getrandom::Error),
@@ -65,6 +66,18 @@ pub(crate) fn load(directory: &Path) -> Result<Option<CosignerKey>, WitnessKeyEr
         return Err(damaged());
     };
     CosignerKey::from_seed(name, &seed).map(Some).map_err(|_| damaged())
+}
+
+impl Diagnose for WitnessKeyError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::File(error) => error.diagnose(),
+            Self::OtherName(_) => Kind::Invalid
+                .advise("a witness keeps its key permanently; use another --dir for another witness"),
+            Self::InvalidName(_) => Kind::Invalid.advise("write a name such as auditor.example/one"),
+            Self::Malformed(_) | Self::Random(_) => Kind::Failed.diagnosis(),
+        }
+    }
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Why a benchmark cannot run.
 
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use tokio::task::JoinError;
 
 /// Why a benchmark cannot run. Calls that fail during a run are counted in its measurement instead.
@@ -9,7 +10,7 @@ pub enum Error {
     #[error("the parameter `{0}` is out of range")]
     OutOfRange(&'static str),
     /// A transaction writes each key at most once.
-    #[error("{keys} keys are too few for transactions of {batch} writes")]
+    #[error("--keys {keys} is less than --batch {batch}, and a transaction writes each key once")]
     TooFewKeys {
         /// The number of keys.
         keys: u64,
@@ -17,7 +18,10 @@ pub enum Error {
         batch: u32,
     },
     /// The keys cannot all be distinct.
-    #[error("keys of {key_bytes} bytes leave too little room after the prefix {prefix:?}")]
+    #[error(
+        "--key-bytes {key_bytes} leaves {} bytes after the prefix {prefix:?}, too few for that many keys",
+        key_bytes.saturating_sub(prefix.len())
+    )]
     KeyTooShort {
         /// The length of a key.
         key_bytes: usize,
@@ -41,5 +45,22 @@ pub enum Error {
 impl From<quorate_client::Error> for Error {
     fn from(error: quorate_client::Error) -> Self {
         Self::Client(Box::new(error))
+    }
+}
+
+impl Diagnose for Error {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::Client(error) => error.diagnose(),
+            Self::TooFewKeys { .. } => {
+                Kind::Invalid.advise("give at least as many --keys as --batch, or leave out --keys")
+            }
+            Self::KeyTooShort { .. } => {
+                Kind::Invalid.advise("give a larger --key-bytes, a shorter --prefix, or fewer --keys")
+            }
+            Self::OutOfRange(_) | Self::Random(_) | Self::ClientStopped(_) | Self::PacerStopped(_) => {
+                Kind::Failed.diagnosis()
+            }
+        }
     }
 }

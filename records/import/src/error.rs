@@ -2,6 +2,7 @@
 
 use quorate_archive::ArchiveError;
 use quorate_client::files::FileError;
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 
 /// Why an import failed. Retrying is always safe.
 #[derive(Debug, thiserror::Error)]
@@ -75,5 +76,30 @@ impl Error {
 impl From<quorate_client::Error> for Error {
     fn from(error: quorate_client::Error) -> Self {
         Self::Client(Box::new(error))
+    }
+}
+
+impl Diagnose for Error {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::Source { kind, hint, .. } => {
+                let kind = match kind {
+                    ErrorKind::Rejected | ErrorKind::Other => Kind::Failed,
+                    ErrorKind::InvalidOptions => Kind::Invalid,
+                    ErrorKind::Unavailable => Kind::Unavailable,
+                    ErrorKind::Unverified => Kind::Unverified,
+                };
+                hint.as_ref().map_or(kind.diagnosis(), |hint| kind.advise(hint))
+            }
+            Self::Client(error) => error.diagnose(),
+            Self::File(error) => error.diagnose(),
+            Self::Storage(error) => error.diagnose(),
+            Self::Incomplete { source, .. } => match source.diagnose() {
+                diagnosis if diagnosis.next.is_some() && diagnosis.kind != Kind::Unavailable => diagnosis,
+                diagnosis => {
+                    diagnosis.advise("run the same command again: it continues, and writes nothing twice")
+                }
+            },
+        }
     }
 }

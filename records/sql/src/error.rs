@@ -2,6 +2,10 @@
 
 use quorate_client::files::FileError;
 use quorate_client::{LogIndex, Loss, TreeSize};
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
+
+const REBUILD: &str =
+    "delete the SQLite file or drop the PostgreSQL schema, and the next run copies the ledger again";
 
 /// Why a copy could not be opened, updated, verified or queried.
 #[derive(Debug, thiserror::Error)]
@@ -67,7 +71,7 @@ pub enum Error {
     #[error("a replica withheld a value or the author of log index {0}, and no erasure accounts for it")]
     Withheld(LogIndex),
     /// The copy lacks part of a dropped ledger, whose archive cannot be read.
-    #[error("the copy lacks entries of the dropped ledger {ledger}")]
+    #[error("{source}; the copy lacks entries of the dropped ledger {ledger}")]
     Archive {
         /// The name of the ledger.
         ledger: String,
@@ -128,6 +132,57 @@ impl Error {
                 }
             },
             _ => false,
+        }
+    }
+}
+
+impl Diagnose for Error {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::Client(error) => error.diagnose(),
+            Self::File(error) => error.diagnose(),
+            Self::Settings(_) => Kind::Invalid.advise("`quorate mirror --help` shows examples"),
+            Self::Statement(_) => {
+                Kind::Invalid.advise("`quorate sql --help` lists the tables and their columns")
+            }
+            Self::Format(_) => Kind::Failed.advise(REBUILD),
+            Self::Newer(_) => Kind::Failed.advise("upgrade quorate on this machine"),
+            Self::Modified(_) => {
+                Kind::Unverified.advise(format!("keep a duplicate for the investigation; then {REBUILD}"))
+            }
+            Self::Archive { source, .. } => source.diagnose().advise(
+                "if the archive has moved, give --archive LOCATION; if it is encrypted, --identity FILE; \
+                 to start a trail at a later ledger, --since TIME",
+            ),
+            Self::Incomplete(_) => Kind::Unverified.advise(
+                "if the copy was made with --since, give that option here too. Otherwise an update was \
+                 interrupted or rows were removed: keep a duplicate for the investigation, and the next \
+                 update copies what is missing",
+            ),
+            Self::Unlinked { .. } => Kind::Unverified.advise(
+                "the trail itself is at fault, not the copy; `quorate trail verify NAME` examines it",
+            ),
+            Self::Diverged { .. } => Kind::Unverified.advise(
+                "each ledger or trail needs its own file or schema. If this is the right one, either the \
+                 copy was modified or the cluster has lost entries: keep the copy, and use a new one",
+            ),
+            Self::Lost { .. } => Kind::Unverified.advise(format!(
+                "{}. The table history of this copy still shows the lost entries. When they are no longer \
+                 needed, {REBUILD}",
+                Loss::RECONCILE
+            )),
+            Self::Withheld(_) => Kind::Unverified
+                .advise(format!("`quorate audit --values` checks the replicas; afterwards, {REBUILD}")),
+            Self::Sqlite(_) => Kind::Failed.advise(format!("if the file is damaged, {REBUILD}")),
+            Self::Unreachable(_) => Kind::Unavailable.advise("check the URL with psql"),
+            Self::Postgres(_) | Self::Connect { .. } => {
+                let kind = if self.is_outage() { Kind::Unavailable } else { Kind::Failed };
+                kind.advise(match self {
+        Self::Connect { advice: Some(advice), .. } => advice.as_str(),
+        _ => "check the URL with psql; the user needs the privilege CREATE on the database or on the \
+                 schema",
+    })
+            }
         }
     }
 }

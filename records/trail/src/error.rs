@@ -1,5 +1,7 @@
 //! The errors of trails.
 
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
+
 /// Why an operation on a trail failed.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
@@ -15,4 +17,19 @@ pub enum Error {
     Exhausted(String),
     #[error("the record {key} in ledger {ledger} {problem}")]
     Record { ledger: String, key: String, problem: &'static str },
+}
+
+impl Diagnose for Error {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::Client(error) => error.diagnose(),
+            Self::Name { .. } => {
+                Kind::Invalid.advise("choose another name; docs/trails.md describes the names")
+            }
+            Self::Record { .. } => {
+                Kind::Failed.advise("`quorate history --ledger LEDGER KEY` shows who wrote the record")
+            }
+            Self::Exhausted(_) => Kind::Failed.diagnosis(),
+        }
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use quorate_audit::{WitnessKeyError, ensure_witness_key};
+use quorate_audit::ensure_witness_key;
 use serde::Serialize;
 
 use crate::args::Global;
@@ -33,20 +33,4 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     global.output().result("witness_key", &document, |key| format!("{}\n", key.vkey))?;
     global.output().hint("add it to policies as: witness NAME VKEY");
     Ok(Exit::Done)
-}
-
-impl From<WitnessKeyError> for CliError {
-    fn from(error: WitnessKeyError) -> Self {
-        match error {
-            WitnessKeyError::File(error) => error.into(),
-            WitnessKeyError::OtherName(_) => Self::usage(
-                error,
-                "a witness keeps its key permanently; use another --dir for another witness",
-            ),
-            WitnessKeyError::InvalidName(_) => {
-                Self::usage(format!("--name: {error}"), "write a name such as auditor.example/one")
-            }
-            WitnessKeyError::Malformed(_) | WitnessKeyError::Random(_) => Self::other(error),
-        }
-    }
 }

@@ -4,13 +4,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use indicatif::ProgressBar;
-use quorate_admin::backup::{self, Archives, Backup, BackupError, LedgerCopy, Progress};
+use quorate_admin::backup::{self, Archives, Backup, LedgerCopy, Progress};
 use quorate_archive::Writer;
 use quorate_archive_s3::Location;
 use quorate_client::{BackupReport, Client, MemoryTrust};
 use quorate_context::Context;
 
-use super::destination::{self, COMPLETE_IT};
+use super::destination;
 use super::follow;
 use crate::args::{Global, IdentityArgs, RecipientArgs};
 use crate::error::{CliError, Exit};
@@ -124,64 +124,6 @@ pub(crate) fn show_progress(bar: &ProgressBar) -> impl Fn(Progress) {
     move |progress| match progress {
         Progress::Found(leaves) => bar.inc_length(leaves),
         Progress::Copied(leaves) => bar.inc(leaves),
-    }
-}
-
-impl From<BackupError> for CliError {
-    fn from(error: BackupError) -> Self {
-        let next = match error {
-            BackupError::Client(error) => return error.into(),
-            BackupError::Archive(error) => return error.into(),
-            BackupError::File(error) => return error.into(),
-            BackupError::Bucket(error) => return error.into(),
-            BackupError::DroppedMeanwhile(_) => {
-                return Self::other(format!("{error}: run the command again"));
-            }
-            BackupError::Incomplete(_) => return Self::failed(error.to_string(), COMPLETE_IT),
-            BackupError::RestorePending => {
-                return Self::failed(
-                    error.to_string(),
-                    "run `quorate backup reconcile` and `quorate backup accept` first",
-                );
-            }
-            BackupError::OtherArchive { .. }
-            | BackupError::KeepsErased { .. }
-            | BackupError::KeepsTrailErased { .. } => {
-                return Self::unverified(
-                    error,
-                    "nothing was dropped; archive the ledger again in an empty place",
-                );
-            }
-            BackupError::NotDropped(_) => {
-                return Self::unverified(error, "`quorate ledger show` shows its proven state");
-            }
-            BackupError::Dropped { .. } => {
-                "copy the files of that archive instead, or rebuild it with `quorate backup restore-archives`"
-                    .to_owned()
-            }
-            BackupError::Internal(_) => "`quorate ledger list` lists the other ledgers".to_owned(),
-            BackupError::Location(_) => {
-                "use a path in UTF-8 of at most 1,024 bytes, or s3://BUCKET/PREFIX without @ or ?".to_owned()
-            }
-            BackupError::Untrusts { .. } => {
-                "keep it frozen, so that checks against it still find them".to_owned()
-            }
-            BackupError::Policy(_)
-            | BackupError::Name(_)
-            | BackupError::Registry { .. }
-            | BackupError::DropRecord(_) => {
-                return Self::other(error);
-            }
-            BackupError::NotFrozen(ref name) => format!("freeze it first: `quorate ledger freeze {name}`"),
-            BackupError::Thawed(_) => "run the command again".to_owned(),
-            BackupError::NotEmpty { ref path, holds_archive: true, .. } => {
-                format!("it holds an archived ledger: `quorate ledger verify {}` shows which", path.display())
-            }
-            BackupError::NotEmpty { .. } => {
-                "give --out a directory or prefix that is empty or missing".to_owned()
-            }
-        };
-        Self::usage(error, next)
     }
 }
 

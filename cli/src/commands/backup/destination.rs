@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_admin::backup::Unreached;
+use quorate_admin::backup::{COMPLETE_IT, Unreached};
 use quorate_archive::{NewDirectory, Storage};
 use quorate_archive_s3::Location;
 use quorate_client::{BackupReport, Error};
@@ -35,10 +35,6 @@ pub(crate) fn discard_on_signal(out: &Path) -> Result<Cleanup, CliError> {
     let out = out.to_owned();
     on_termination(move || NewDirectory::abandon(&out))
 }
-
-/// What to do about a backup that lacks a dropped ledger, or keeps erased values.
-pub(super) const COMPLETE_IT: &str = "run `quorate backup create` where it can read the archive or another backup (--archive, --identity); \
-    if the ledger is no longer needed, run `quorate ledger expire NAME` first";
 
 pub(super) fn warn_of(lacking: &[Unreached], output: Output) {
     for Unreached { ledger, reason, .. } in lacking {

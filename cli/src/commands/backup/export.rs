@@ -7,7 +7,6 @@ use quorate_archive_s3::Location;
 use serde::Serialize;
 
 use super::destination;
-use super::verify::leaves;
 use crate::args::{ConversionArgs, EmbeddedPolicyArgs, Global};
 use crate::error::{CliError, Exit};
 
@@ -65,7 +64,7 @@ pub(super) fn export(global: &Global, args: &ExportArgs) -> Result<Exit, CliErro
     let recipients = args.keys.recipients(global.output())?;
     let extend = |policy: &_| archive.policy_over(policy);
     let (policy, _) = args.embedded.choose(global, &archive.manifest().policy, extend)?;
-    let total = leaves(&archive);
+    let total = archive.manifest().leaves();
     let bar = global.output().progress_bar("exporting", usize::try_from(total).unwrap_or(usize::MAX));
     for gap in archive.verify_contents(&policy, |_| {})?.gaps() {
         global.output().warn(&format!("the backup is incomplete: {gap}"));

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use quorate_admin::backup::Archives;
-use quorate_admin::restore::{Changes, LedgerChanges, ReconcileError, Reconciliation};
+use quorate_admin::restore::{Changes, LedgerChanges, Reconciliation};
 use quorate_archive::{Archive, Folder};
 use quorate_archive_s3::Location;
 use quorate_context::policy_files;
@@ -57,25 +57,6 @@ pub(super) struct Args {
 
     #[command(flatten)]
     identities: IdentityArgs,
-}
-
-impl From<ReconcileError> for CliError {
-    fn from(error: ReconcileError) -> Self {
-        match error {
-            ReconcileError::Client(error) => error.into(),
-            ReconcileError::Archive(error) => error.into(),
-            ReconcileError::Access(error) => error.into(),
-            ReconcileError::Unrelated { .. } | ReconcileError::Policy(_) => Self::usage(
-                error,
-                "connect to the restored cluster, and give a source and a policy of the cluster that it replaces",
-            ),
-            ReconcileError::Forked { .. } => Self::unverified(
-                error,
-                "the old cluster had two histories: keep both, and see docs/operations/runbook/diverged-node.md",
-            ),
-            error => Self::other(error),
-        }
-    }
 }
 
 pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {

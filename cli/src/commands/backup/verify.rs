@@ -1,14 +1,12 @@
 //! `quorate backup verify`: checks an archive, offline.
 
-use quorate_archive::{Archive, ArchiveError, VerifiedLedger};
+use quorate_admin::backup::{COMPLETE_IT, VerifiedBackup};
+use quorate_archive::ArchiveError;
 use quorate_archive_s3::Location;
-use serde::Serialize;
 
-use super::destination::COMPLETE_IT;
 use crate::args::{EmbeddedPolicyArgs, Global, IdentityArgs};
 use crate::error::{CliError, Exit};
-use crate::output::json::Checkpoint;
-use crate::output::{Table, time};
+use crate::output::Table;
 
 /// Verify a backup offline
 #[derive(Debug, clap::Args)]
@@ -32,69 +30,20 @@ pub(super) struct Args {
     embedded: EmbeddedPolicyArgs,
 }
 
-/// The document `backup_verified`.
-#[derive(Debug, Serialize)]
-struct Document {
-    directory: String,
-    cluster: String,
-    /// `given`, or `inside`: the policy in the backup itself.
-    policy: &'static str,
-    policy_fingerprint: String,
-    /// Whether another backup to the same place is running or was interrupted.
-    unfinished: bool,
-    leaves: String,
-    ledgers: Vec<Ledger>,
-    /// What a backup of a cluster without signed writes lacks, or keeps although it was erased.
-    gaps: Vec<String>,
-}
-
-#[derive(Debug, Serialize)]
-struct Ledger {
-    ledger: String,
-    #[serde(flatten)]
-    checkpoint: Checkpoint,
-    state_root: String,
-    /// Time of the last block.
-    time: String,
-    transactions: String,
-    keys: String,
-    /// Values that were erased and are not in the backup.
-    erased: String,
-    bytes: String,
-}
-
 pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let archive = args.identities.open(&args.from, global.output())?;
     let extend = |policy: &_| archive.policy_over(policy);
     let (policy, origin) = args.embedded.choose(global, &archive.manifest().policy, extend)?;
-    let (output, leaves) = (global.output(), leaves(&archive));
-    let bar = output.progress_bar("verifying", usize::try_from(leaves).unwrap_or(usize::MAX));
+    let output = global.output();
+    let bar =
+        output.progress_bar("verifying", usize::try_from(archive.manifest().leaves()).unwrap_or(usize::MAX));
     let verified = archive.verify(&policy, |done| bar.inc(done));
     bar.finish_and_clear();
     let verified = verified.map_err(|error| match error {
         ArchiveError::Incomplete { .. } => CliError::unverified(error, COMPLETE_IT),
         error => error.into(),
     })?;
-    let ledger = |ledger: &VerifiedLedger| Ledger {
-        ledger: ledger.name().to_string(),
-        checkpoint: Checkpoint::of(ledger.certified()),
-        state_root: ledger.state_root().to_string(),
-        time: time::rfc3339(ledger.time()),
-        transactions: ledger.transactions().to_string(),
-        keys: ledger.keys().to_string(),
-        erased: ledger.erased().to_string(),
-        bytes: ledger.bytes().to_string(),
-    };
-    let document = Document {
-        directory: args.from.to_string(),
-        cluster: verified.cluster().to_string(),
-        policy: origin,
-        policy_fingerprint: policy.fingerprint().to_string(),
-        unfinished: archive.is_unfinished(),
-        leaves: leaves.to_string(),
-        ledgers: verified.ledgers().iter().map(ledger).collect(),
-        gaps: verified.gaps().iter().map(ToString::to_string).collect(),
-    };
+    let document = VerifiedBackup::of(&args.from, &archive, &verified, (&policy, origin));
     output.result("backup_verified", &document, table)?;
     if document.unfinished {
         output.hint(
@@ -104,12 +53,7 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     Ok(Exit::Done)
 }
 
-/// Leaves of all ledgers.
-pub(super) fn leaves(archive: &Archive) -> u64 {
-    archive.manifest().all_ledgers().map(|ledger| ledger.checkpoint().size.get()).sum()
-}
-
-fn table(document: &Document) -> String {
+fn table(document: &VerifiedBackup) -> String {
     let mut rows = Table::new(["LEDGER", "LEAVES", "TRANSACTIONS", "KEYS", "COSIGNERS", "STATE ROOT"]);
     for ledger in &document.ledgers {
         rows.row([
@@ -135,7 +79,7 @@ mod tests {
 
     #[test]
     fn the_document_keeps_its_form() {
-        let ledger = Ledger {
+        let ledger = quorate_admin::backup::BackedUpLedger {
             ledger: "default".into(),
             checkpoint: checkpoint(),
             state_root: "cd".into(),
@@ -145,7 +89,7 @@ mod tests {
             erased: "0".into(),
             bytes: "900".into(),
         };
-        let document = Document {
+        let document = VerifiedBackup {
             directory: "/b".into(),
             cluster: "a/0a1b2c3d".into(),
             policy: "given",

@@ -1,7 +1,7 @@
 //! Carries out a confirmed erasure, and reports it.
 
 use quorate_admin::retention::{
-    ArchiveAccess, ArchiveErasures, Executed, Scope, Selected, TrailPlan, apply_erasures_in,
+    ArchiveAccess, ArchiveErasures, Executed, SAMPLE, Scope, Selected, TrailPlan, apply_erasures_in,
 };
 
 use super::archives;
@@ -11,8 +11,6 @@ use crate::output::{Table, text};
 use crate::process::StopSignal;
 use crate::session::Session;
 
-/// How many values are shown before the confirmation.
-const SAMPLE: usize = 10;
 const RESUME: &str = "repeat the command to erase the rest";
 
 /// A plan, with the ledgers that it was made for.

@@ -2,20 +2,21 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_admin::backup::{archive_ledger, archive_ledger_to_store, proven_erasures};
-use quorate_archive::{Export, FrozenLedger, LatestWrite, Lookup, ReceiptLeaf};
+use quorate_admin::backup::{
+    ArchivedLedger, ArchivedValue, archive_ledger, archive_ledger_to_store, proven_erasures,
+};
+use quorate_archive::{Export, FrozenLedger, Lookup, ReceiptLeaf};
 use quorate_archive_s3::Location;
 use quorate_client::files::read_receipt;
 use quorate_client::{Policy, Receipt, Signers, check_archive_index};
 use quorate_context::membership::Found;
 use quorate_context::policy_files;
-use serde::Serialize;
 
 use crate::args::{EmbeddedPolicyArgs, Global, IdentityArgs, KeyAs, RecipientArgs};
 use crate::commands::backup::{destination, show_progress};
 use crate::error::{CliError, Exit};
 use crate::membership::{MembershipArgs, unknown_signers};
-use crate::output::json::{Bytes, Checkpoint};
+use crate::output::json::Bytes;
 use crate::output::{Table, text};
 use crate::session::online;
 
@@ -58,38 +59,6 @@ pub(super) struct VerifyArgs {
     membership: MembershipArgs,
 }
 
-/// The document `archived_ledger`.
-#[derive(Debug, Serialize)]
-struct Document {
-    directory: String,
-    cluster: String,
-    ledger: String,
-    reason: String,
-    revision: String,
-    /// `given`, or `inside`: the policy in the archive itself.
-    policy: &'static str,
-    transactions: String,
-    keys: String,
-    erased: String,
-    state_root: String,
-    checkpoint: Checkpoint,
-    /// With `--key`.
-    value: Option<ArchivedValue>,
-    /// With `--receipt`: the file, which is part of this history.
-    receipt: Option<String>,
-}
-
-/// What an archived ledger holds under a key.
-#[derive(Debug, Serialize)]
-struct ArchivedValue {
-    key: Bytes,
-    /// `present`, `deleted`, `erased` or `never_written`. A value that has expired is still `present`.
-    state: &'static str,
-    index: Option<String>,
-    revision: Option<String>,
-    value: Option<Bytes>,
-}
-
 /// Archives a frozen ledger.
 pub(super) fn archive(
     global: &Global,
@@ -107,7 +76,7 @@ pub(super) fn archive(
             }
         };
         bar.finish_and_clear();
-        session.output.result("archived_ledger", &document(to, &frozen, "inside"), table)?;
+        session.output.result("archived_ledger", &ArchivedLedger::of(to, &frozen, "inside"), table)?;
         session.output.hint(&format!(
             "`quorate ledger verify {to}` verifies it offline; keep a copy of the policy elsewhere"
         ));
@@ -128,7 +97,7 @@ pub(super) fn verify(global: &Global, args: &VerifyArgs) -> Result<Exit, CliErro
     let export = accept_erasures(global, args, export, (origin == "given").then_some(policy))?;
     let found = export.look_up(policy, Lookup { key: key.as_deref(), receipt: receipt.as_ref() })?;
     check_index(global, &export, &found.ledger);
-    let mut document = document(&args.dir, &found.ledger, origin);
+    let mut document = ArchivedLedger::of(&args.dir, &found.ledger, origin);
     if let Some(path) = &args.receipt {
         if !found.has_receipt {
             let origin = &document.checkpoint.origin;
@@ -232,43 +201,7 @@ fn verified_receipt(path: &Path, signers: &Signers) -> Result<ReceiptLeaf, CliEr
     leaf.map_err(|source| CliError::Receipt { path: path.to_owned(), source })
 }
 
-impl ArchivedValue {
-    fn of(key: &[u8], write: Option<&LatestWrite>) -> Self {
-        Self {
-            key: Bytes::of(key),
-            state: match write {
-                None => "never_written",
-                Some(write) if write.is_delete() => "deleted",
-                Some(LatestWrite { value: None, .. }) => "erased",
-                Some(_) => "present",
-            },
-            index: write.map(|write| write.index.to_string()),
-            revision: write.map(|write| write.operation.revision.to_string()),
-            value: write.and_then(|write| write.value.as_deref()).map(Bytes::of),
-        }
-    }
-}
-
-fn document(dir: &Location, frozen: &FrozenLedger, policy: &'static str) -> Document {
-    let ledger = frozen.ledger();
-    Document {
-        directory: dir.to_string(),
-        cluster: frozen.cluster().to_string(),
-        ledger: ledger.name().to_string(),
-        reason: frozen.reason().to_owned(),
-        revision: frozen.revision().to_string(),
-        policy,
-        transactions: ledger.transactions().to_string(),
-        keys: ledger.keys().to_string(),
-        erased: ledger.erased().to_string(),
-        state_root: ledger.state_root().to_string(),
-        checkpoint: Checkpoint::of(ledger.certified()),
-        value: None,
-        receipt: None,
-    }
-}
-
-fn table(document: &Document) -> String {
+fn table(document: &ArchivedLedger) -> String {
     let checkpoint = &document.checkpoint;
     let mut lines = format!(
         "verified: ledger {} of {}, frozen at size {}, {} transactions, {} keys; every root follows from the files\n\

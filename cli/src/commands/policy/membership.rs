@@ -12,7 +12,7 @@ use serde::Serialize;
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
-use crate::output::range::proof_beside;
+use crate::output::range::{proof_beside, refused};
 use crate::output::{Table, text};
 use crate::session::{Session, online};
 
@@ -113,7 +113,7 @@ async fn add_anchors(
 fn checkpoints_in(proof: &Path) -> Result<Vec<SignedNote>, CliError> {
     let range = quorate_range::checkpoints(File::open(proof).map_err(CliError::io("read", proof))?);
     if range.is_ok() || proof.extension().is_some_and(|it| it == "proof") {
-        return range.map_err(CliError::in_range(proof, proof));
+        return range.map_err(refused(proof, proof));
     }
     let receipt = Receipt::parse(&read_receipt(proof)?);
     let receipt = receipt.map_err(|source| CliError::Receipt { path: proof.to_owned(), source })?;

@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 
 use quorate_client::{EventStream, Micros};
 use quorate_context::membership::Found;
-use quorate_range::{Scope, Summary, VerifyError};
+use quorate_range::{PROVE_ROTATION, Scope, Summary, VerifyError};
 
 use crate::args::{Global, parse_since, parse_until};
 use crate::commands::export::streams;
 use crate::error::{CliError, Exit};
 use crate::membership::{explain, unknown_signers};
-use crate::output::range::{PROVE_ROTATION, proof_beside, show};
+use crate::output::range::{proof_beside, refused, show};
 
 #[derive(Debug, clap::Args)]
 #[group(id = "of_range", conflicts_with_all = ["receipt", "artifact", "key", "signed_by", "old_policy"])]
@@ -87,9 +87,9 @@ fn verify(rows: &Path, proof: &Path, found: &Found, scope: &Scope) -> Result<Sum
     // A pipe cannot be read a second time.
     if matches!(verified, Err(VerifyError::Policy(_))) && rows.is_file() && proof.is_file() {
         let unknown = quorate_range::unknown_signers(found.signers(), scope, open(rows)?, open(proof)?);
-        if let Some(unknown) = unknown.map_err(CliError::in_range(rows, proof))? {
+        if let Some(unknown) = unknown.map_err(refused(rows, proof))? {
             return Err(unknown_signers(found, proof.display(), &unknown));
         }
     }
-    verified.map_err(CliError::in_range(rows, proof))
+    verified.map_err(refused(rows, proof))
 }

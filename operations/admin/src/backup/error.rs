@@ -6,8 +6,13 @@ use quorate_archive::ArchiveError;
 use quorate_archive_s3::BucketError;
 use quorate_client::files::FileError;
 use quorate_client::{LogIndex, TreeSize};
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_core::name::{LedgerName, NameError};
 use quorate_core::policy::PolicyFileError;
+
+/// What to do about a backup that lacks a dropped ledger, or keeps erased values.
+pub const COMPLETE_IT: &str = "run `quorate backup create` where it can read the archive or another backup (--archive, --identity); \
+    if the ledger is no longer needed, run `quorate ledger expire NAME` first";
 
 /// A backup or a ledger archive could not be completed.
 #[derive(Debug, thiserror::Error)]
@@ -79,4 +84,48 @@ pub struct Unreached {
     pub reason: String,
     /// Whether the backup has any of it.
     pub has_copy: bool,
+}
+
+impl Diagnose for BackupError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::Client(error) => error.diagnose(),
+            Self::Archive(error) => error.diagnose(),
+            Self::File(error) => error.diagnose(),
+            Self::Bucket(_) => Kind::Invalid.advise("`quorate backup create --help` shows an example"),
+            Self::DroppedMeanwhile(_) => Kind::Conflict.advise("run the command again"),
+            Self::Incomplete(_) => Kind::Failed.advise(COMPLETE_IT),
+            Self::RestorePending => {
+                Kind::Conflict.advise("run `quorate backup reconcile` and `quorate backup accept` first")
+            }
+            Self::OtherArchive { .. } | Self::KeepsErased { .. } | Self::KeepsTrailErased { .. } => {
+                Kind::Unverified.advise("nothing was dropped; archive the ledger again in an empty place")
+            }
+            Self::NotDropped(_) => Kind::Unverified.advise("`quorate ledger show` shows its proven state"),
+            Self::Dropped { .. } => Kind::Invalid.advise(
+                "copy the files of that archive instead, or rebuild it with `quorate backup \
+                 restore-archives`",
+            ),
+            Self::Internal(_) => Kind::Invalid.advise("`quorate ledger list` lists the other ledgers"),
+            Self::Location(_) => Kind::Invalid
+                .advise("use a path in UTF-8 of at most 1,024 bytes, or s3://BUCKET/PREFIX without @ or ?"),
+            Self::Untrusts { .. } => {
+                Kind::Invalid.advise("keep it frozen, so that checks against it still find them")
+            }
+            Self::NotFrozen(name) => {
+                Kind::Invalid.advise(format!("freeze it first: `quorate ledger freeze {name}`"))
+            }
+            Self::Thawed(_) => Kind::Invalid.advise("run the command again"),
+            Self::NotEmpty { path, holds_archive: true, .. } => Kind::Invalid.advise(format!(
+                "it holds an archived ledger: `quorate ledger verify {}` shows which",
+                path.display()
+            )),
+            Self::NotEmpty { .. } => {
+                Kind::Invalid.advise("give --out a directory or prefix that is empty or missing")
+            }
+            Self::Policy(_) | Self::Name(_) | Self::Registry { .. } | Self::DropRecord(_) => {
+                Kind::Failed.diagnosis()
+            }
+        }
+    }
 }

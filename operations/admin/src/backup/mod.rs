@@ -11,6 +11,7 @@ mod follow;
 mod frozen;
 mod metrics;
 mod rebuild;
+mod report;
 mod round;
 mod trails;
 
@@ -22,8 +23,9 @@ pub(crate) use drop::verify_for_drop;
 pub use drop::{DropPlan, plan_drop};
 pub(crate) use erased::remove_erased;
 pub use erased::{ProvenErasures, proven_erasures};
-pub use error::{BackupError, Unreached};
+pub use error::{BackupError, COMPLETE_IT, Unreached};
 pub use follow::{Event, Follower};
 pub use frozen::{archive_ledger, archive_ledger_to_store};
 pub use metrics::{METRICS, Metrics};
 pub use rebuild::{RestoredArchive, restore_archives};
+pub use report::{ArchivedLedger, ArchivedValue, BackedUpLedger, VerifiedBackup};

@@ -1,6 +1,7 @@
 //! Errors of a reconciliation.
 
 use quorate_archive::ArchiveError;
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_core::policy::PolicyFileError;
 use quorate_core::system::hardening::HardeningError;
 
@@ -32,4 +33,25 @@ pub enum ReconcileError {
     Unrelated { cluster: String, other: String },
     #[error("the first {size} leaves of ledger {ledger} in the source are not those that were restored")]
     Forked { ledger: String, size: u64 },
+}
+
+impl Diagnose for ReconcileError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::Client(error) => error.diagnose(),
+            Self::Archive(error) => error.diagnose(),
+            Self::Access(error) => error.diagnose(),
+            Self::Unrelated { .. } | Self::Policy(_) => Kind::Invalid.advise(
+                "connect to the restored cluster, and give a source and a policy of the cluster that it \
+                 replaces",
+            ),
+            Self::Forked { .. } => Kind::Unverified.advise(
+                "the old cluster had two histories: keep both, and see \
+                 docs/operations/runbook/diverged-node.md",
+            ),
+            Self::Notary(_) | Self::Sigstore(_) | Self::Retention(_) | Self::Record(_) => {
+                Kind::Failed.diagnosis()
+            }
+        }
+    }
 }

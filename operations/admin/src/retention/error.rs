@@ -4,6 +4,7 @@ use std::io;
 
 use quorate_client::Revision;
 use quorate_core::display::{key, line, shorten, thousands};
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 
 /// The most values in one plan, which is held in memory.
 pub(super) const MAX_VALUES: usize = 5_000_000;
@@ -73,4 +74,49 @@ pub enum RetentionError {
         /// Why, with the location.
         source: quorate_client::Error,
     },
+}
+
+impl Diagnose for RetentionError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::Client(error) => error.diagnose(),
+            Self::Read(_) => Kind::Failed.diagnosis(),
+            Self::CannotReadLog => Kind::Failed.advise(
+                "ask an administrator for the role auditor, which shows no values; or use --file with a \
+                 list that a reader saved with --dry-run --out",
+            ),
+            Self::List { .. } => Kind::Invalid.advise(
+                "nothing was erased; the list must be CSV or JSON in UTF-8, with the columns key and \
+                 revision",
+            ),
+            Self::NotWritten { .. } => Kind::NotFound.advise(
+                "nothing was erased; check --ledger and --key-as, and that no spreadsheet has changed the \
+                 keys",
+            ),
+            Self::TooManyRotated => Kind::Invalid.advise(
+                "nothing was erased; each such erasure stays in the trail for ever, so remove whole \
+                 ledgers by deleting their archives (docs/operations/retention.md), and leave them out \
+                 with --since",
+            ),
+            Self::OtherLedger(_) => {
+                Kind::NotFound.advise("nothing was erased; give the name of the list's trail with --ledger")
+            }
+            Self::Ambiguous { .. } => Kind::Invalid.advise(
+                "nothing was erased; add the column ledger to the list, or name one ledger with --ledger \
+                 and --single-ledger",
+            ),
+            Self::CannotLocate => Kind::Failed.advise(
+                "nothing was erased; ask an administrator for the role auditor, which shows no values; or \
+                 use --file with a list that a reader saved with --dry-run --out",
+            ),
+            Self::Archive { .. } => Kind::Failed.advise(
+                "nothing was erased; give --archive if it was moved, or --identity if it is encrypted. If \
+                 it was deleted, leave it out with --since, with the column ledger in the list, or by \
+                 naming one ledger with --ledger and --single-ledger",
+            ),
+            Self::TooMany => Kind::Invalid.advise(
+                "nothing was erased; work in parts, with --since and --older-than or a longer --prefix",
+            ),
+        }
+    }
 }

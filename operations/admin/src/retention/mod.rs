@@ -28,7 +28,7 @@ pub(crate) use execute::record_erasures;
 pub use list::{List, ListForm, Row, read_list, read_rows, write_list, write_rows};
 pub(crate) use on_nodes::Destruction;
 pub use plan::{LedgerPlan, TrailPlan, plan_trail};
-pub use report::{Report, Sampled};
+pub use report::{Report, SAMPLE, Sampled};
 pub use retire::{Retired, retire};
 pub use scope::Scope;
 pub use select::{Place, Selected, Selection, Target};

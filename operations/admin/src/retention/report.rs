@@ -8,7 +8,7 @@ use super::archives::ArchiveErasures;
 use super::plan::TrailPlan;
 
 /// How many values a report names.
-const SAMPLE: usize = 10;
+pub const SAMPLE: usize = 10;
 
 /// The document `erasure`.
 #[derive(Debug, Serialize)]

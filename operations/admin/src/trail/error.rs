@@ -1,5 +1,7 @@
 //! Errors of the administration of trails.
 
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
+
 use crate::access::AccessError;
 use crate::backup::BackupError;
 use crate::hardening::HardenError;
@@ -43,4 +45,39 @@ pub enum TrailError {
         "the cluster was restored, and the restore is not accepted yet, so rotations and erasures may still be missing"
     )]
     RestorePending,
+}
+
+impl Diagnose for TrailError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::Client(error) => error.diagnose(),
+            Self::Trail(error) => error.diagnose(),
+            Self::Access(error) => error.diagnose(),
+            Self::Hardening(error) => error.diagnose(),
+            Self::Backup(error) => error.diagnose(),
+            Self::Erasure(error) => error.diagnose(),
+            Self::NotCreated(name) => Kind::NotFound.advise(format!(
+                "`quorate trail create {name}` makes a new or existing ledger the start of a trail"
+            )),
+            Self::ControlTaken(_) => Kind::Invalid.advise("choose another name for the trail"),
+            Self::Frozen { ledger, .. } => Kind::Frozen.advise(format!(
+                "once the freeze is no longer needed, `quorate ledger thaw {ledger}` ends it"
+            )),
+            Self::NotaryRecords { .. } => Kind::Failed.advise(
+                "keep events in a ledger of their own; if a trail already exists and no gate reads these \
+                 records, run `quorate trail rotate NAME --ignore-notary-records`",
+            ),
+            Self::AccessNotExtended { trail, .. } => Kind::Failed.advise(format!(
+                "a rotation never changes access; `quorate trail create {trail}` adds what is listed"
+            )),
+            Self::NotRotated(ledger) => {
+                Kind::Unverified.advise(format!("`quorate ledger show {ledger}` shows its proven state"))
+            }
+            Self::RestorePending => Kind::Failed.advise(
+                "run `quorate backup reconcile` and `quorate backup accept` first \
+                 (docs/operations/restore.md)",
+            ),
+            Self::NoFreeName(_) => Kind::Failed.diagnosis(),
+        }
+    }
 }

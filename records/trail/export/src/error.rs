@@ -2,10 +2,15 @@
 
 use std::io;
 
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_core::policy::PolicyError;
 use quorate_core::position::LogIndex;
 
 use crate::streams::Streams;
+
+/// The step for a proof that does not show whether its idle ledger was rotated.
+pub const PROVE_ROTATION: &str = "ask for the range to be exported again with this release, by a client that can read _system; \
+    or add --single-ledger if you know that the ledger was not rotated";
 
 /// A range cannot be exported.
 #[derive(Debug, thiserror::Error)]
@@ -113,5 +118,57 @@ impl VerifyError {
             problem.insert_str(0, &format!("ledger {ledger}: "));
         }
         self
+    }
+}
+
+impl Diagnose for ExportError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::Client(error) => error.diagnose(),
+            Self::Write(_) => Kind::Failed.diagnosis(),
+            Self::Unknown(_) => Kind::Failed.advise("upgrade this command"),
+            Self::Rotating(_) => Kind::Failed.advise(
+                "repeat the export in two minutes, or after `quorate trail maintain` has completed the \
+                 rotation",
+            ),
+            Self::Withheld { .. } | Self::Unproven { .. } => Kind::Unverified.advise(
+                "keep this message, and repeat the export with --endpoints set to each node to find the \
+                 faulty one",
+            ),
+        }
+    }
+}
+
+impl Diagnose for VerifyError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::ReadRows(_) | Self::ReadProof(_) => Kind::File.diagnosis(),
+            Self::Policy(_) => Kind::Unverified.advise(
+                "a range needs the policy of its own ledger; `quorate policy show` shows which logs and \
+                 keys yours has",
+            ),
+            Self::NoSystem(trail) => Kind::Unverified.advise(format!(
+                "get the trail's policy from a source that you trust: `quorate policy export --ledger \
+                 {trail} --trail`"
+            )),
+            Self::FirstLedgerAlone(_) => Kind::Unverified.advise(
+                "ask for an export of the whole trail, or add --single-ledger if you need only this ledger",
+            ),
+            Self::RotationUnknown { .. } => Kind::Unverified.advise(PROVE_ROTATION),
+            Self::OtherLedger { .. } => Kind::Unverified.advise(
+                "give the --ledger that you asked for, or ask for an export of the range that you need",
+            ),
+            Self::OtherStreams { .. } => Kind::Unverified.advise(
+                "give --stream for each stream that you asked for, or ask for an export of the range that \
+                 you need",
+            ),
+            Self::Proof { .. } => {
+                Kind::Unverified.advise("do not rely on these rows; ask for the range to be exported again")
+            }
+            Self::Row { .. } => Kind::Unverified.advise(
+                "do not rely on this file; if it was sorted or saved by a spreadsheet, which may reformat \
+                 numbers and dates, verify the copy that you received",
+            ),
+        }
     }
 }

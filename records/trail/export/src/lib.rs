@@ -30,7 +30,7 @@ mod trail;
 mod verify;
 mod writer;
 
-pub use error::{ExportError, VerifyError};
+pub use error::{ExportError, PROVE_ROTATION, VerifyError};
 pub use row::encode;
 pub use rows_file::Format;
 pub use scope::Scope;
