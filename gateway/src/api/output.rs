@@ -1,15 +1,13 @@
 //! The parts of responses. They use the conventions of the command line's JSON output.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use quorate_base::time::rfc3339;
 use quorate_client::report::Checkpoint;
 use quorate_client::{CertifiedCheckpoint, LogIndex, OpKind, Revision, Value};
+use quorate_core::report::Bytes;
 use serde_json::{Value as Json, json};
 
 pub(super) fn data(bytes: &[u8]) -> Json {
-    str::from_utf8(bytes)
-        .map_or_else(|_| json!({"base64": STANDARD.encode(bytes)}), |text| json!({"utf8": text}))
+    json!(Bytes::of(bytes))
 }
 
 /// One write of a key.

@@ -11,7 +11,7 @@ pub enum Error {
     #[error("{message}")]
     Source {
         /// The category of the failure.
-        kind: ErrorKind,
+        kind: Kind,
         /// What is wrong, and where in the source.
         message: String,
         /// What the user can do about it. It refers to options by their flags in `quorate import`.
@@ -36,40 +36,25 @@ pub enum Error {
     },
 }
 
-/// The category of an [`Error::Source`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ErrorKind {
-    /// The options contradict each other, or name an unusable key or certificate.
-    InvalidOptions,
-    /// The source is malformed, denies access, or conflicts with the contents of the ledger.
-    Rejected,
-    /// The source's server did not respond.
-    Unavailable,
-    /// A hash, proof or signature does not match: the source is damaged or was tampered with.
-    Unverified,
-    /// Any other failure.
-    Other,
-}
-
 impl Error {
-    fn with_hint(kind: ErrorKind, message: impl ToString, hint: impl Into<String>) -> Self {
+    fn with_hint(kind: Kind, message: impl ToString, hint: impl Into<String>) -> Self {
         Self::Source { kind, message: message.to_string(), hint: Some(hint.into()) }
     }
 
     pub(crate) fn invalid_options(message: impl ToString, hint: impl Into<String>) -> Self {
-        Self::with_hint(ErrorKind::InvalidOptions, message, hint)
+        Self::with_hint(Kind::Invalid, message, hint)
     }
 
     pub(crate) fn rejected(message: impl ToString, hint: impl Into<String>) -> Self {
-        Self::with_hint(ErrorKind::Rejected, message, hint)
+        Self::with_hint(Kind::Failed, message, hint)
     }
 
     pub(crate) fn unverified(message: impl ToString, hint: impl Into<String>) -> Self {
-        Self::with_hint(ErrorKind::Unverified, message, hint)
+        Self::with_hint(Kind::Unverified, message, hint)
     }
 
     pub(crate) fn other(message: impl ToString) -> Self {
-        Self::Source { kind: ErrorKind::Other, message: message.to_string(), hint: None }
+        Self::Source { kind: Kind::Failed, message: message.to_string(), hint: None }
     }
 }
 
@@ -82,15 +67,8 @@ impl From<quorate_client::Error> for Error {
 impl Diagnose for Error {
     fn diagnose(&self) -> Diagnosis<'_> {
         match self {
-            Self::Source { kind, hint, .. } => {
-                let kind = match kind {
-                    ErrorKind::Rejected | ErrorKind::Other => Kind::Failed,
-                    ErrorKind::InvalidOptions => Kind::Invalid,
-                    ErrorKind::Unavailable => Kind::Unavailable,
-                    ErrorKind::Unverified => Kind::Unverified,
-                };
-                hint.as_ref().map_or(kind.diagnosis(), |hint| kind.advise(hint))
-            }
+            Self::Source { kind, hint: Some(hint), .. } => kind.advise(hint),
+            Self::Source { kind, .. } => kind.diagnosis(),
             Self::Client(error) => error.diagnose(),
             Self::File(error) => error.diagnose(),
             Self::Storage(error) => error.diagnose(),

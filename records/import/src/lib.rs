@@ -37,7 +37,7 @@ mod run;
 mod source;
 pub mod table;
 
-pub use error::{Error, ErrorKind};
+pub use error::Error;
 pub use event::Event;
 pub use report::{Counts, Preview, Report};
 pub use run::{Options, Source, import};

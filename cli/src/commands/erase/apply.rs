@@ -1,7 +1,7 @@
 //! Carries out a confirmed erasure, and reports it.
 
 use quorate_admin::retention::{
-    ArchiveAccess, ArchiveErasures, Executed, SAMPLE, Scope, Selected, TrailPlan, apply_erasures_in,
+    ArchiveAccess, ArchiveErasures, Executed, SAMPLE, Scope, Selected, TrailPlan, apply_erasures,
 };
 
 use super::archives;
@@ -26,7 +26,7 @@ impl Erasure<'_> {
         let output = self.session.output;
         let rotated = self.execute().await?.rotated;
         let spinner = output.spinner().with_message("rewriting archives");
-        let archives = Box::pin(apply_erasures_in(self.scope.trail(), &rotated, access)).await;
+        let archives = Box::pin(apply_erasures(self.scope.trail(), &rotated, access)).await;
         spinner.finish_and_clear();
         let archives = archives.map_err(|error| CliError::Partly {
             done: "the erasures are recorded, but archives may still hold the values".to_owned(),

@@ -104,25 +104,12 @@ impl ArchiveErasures {
     }
 }
 
-/// Rewrites the archives of a trail without the values that it has erased. Only the archives of ledgers with erasures are opened, and
-/// unless something is left to do, only the transactions that they name are read. File operations block the calling thread.
+/// Rewrites the archives of these rotated ledgers without the values that their trail has erased. Only those with erasures are opened,
+/// and unless something is left to do, only the transactions that they name are read. File operations block the calling thread.
 ///
 /// # Errors
 /// [`RetentionError::Client`]. A problem with one archive is reported in the result, and does not keep the others waiting.
 pub async fn apply_erasures(
-    trail: &Trail,
-    access: &ArchiveAccess,
-) -> Result<ArchiveErasures, RetentionError> {
-    let rotated = trail.members().iter().filter(|member| member.rotation.is_some());
-    let ledgers: Vec<_> = rotated.map(|member| member.ledger.name().to_owned()).collect();
-    apply_erasures_in(trail, &ledgers, access).await
-}
-
-/// Like [`apply_erasures`], for these rotated ledgers of the trail only.
-///
-/// # Errors
-/// As [`apply_erasures`].
-pub async fn apply_erasures_in(
     trail: &Trail,
     ledgers: &[String],
     access: &ArchiveAccess,

@@ -20,7 +20,6 @@ mod select;
 
 pub use archives::{
     ArchiveAccess, ArchiveErasures, HeldOnNodes, RewrittenArchive, UnchangedArchive, apply_erasures,
-    apply_erasures_in,
 };
 pub use error::RetentionError;
 pub use execute::Executed;

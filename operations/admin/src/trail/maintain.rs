@@ -21,7 +21,7 @@ use super::error::TrailError;
 use super::rotate::{NotaryRecords, Rotation, advance, check, plan_repair, repair};
 use super::schedule::Period;
 use crate::backup::{BackupError, below};
-use crate::retention::{ArchiveAccess, ArchiveErasures, Destruction, apply_erasures_in, retire};
+use crate::retention::{ArchiveAccess, ArchiveErasures, Destruction, apply_erasures, retire};
 
 /// What [`maintain`] is to do.
 pub struct Schedule {
@@ -117,7 +117,7 @@ pub async fn maintain(
     if !schedule.dry_run && !done.busy {
         let rotated = trail.members_between(schedule.since, None).filter(|member| member.rotation.is_some());
         let ledgers: Vec<_> = rotated.map(|member| member.ledger.name().to_owned()).collect();
-        match Box::pin(apply_erasures_in(trail, &ledgers, &schedule.access)).await {
+        match Box::pin(apply_erasures(trail, &ledgers, &schedule.access)).await {
             Ok(erasures) => done.archives = Some(erasures),
             Err(error) => done.failures.push((Step::Erase, error.into())),
         }

@@ -218,7 +218,8 @@ async fn a_rotation_or_an_interruption_during_an_erasure_loses_nothing() {
     assert!(rest.count() > 0 && rest.count() + erased.get() == 400);
     execute(&first, &rest).await;
     assert_eq!(visible(&first).await, ["1:kept@1".to_owned()].into());
-    let held = apply_erasures(&Trail::open(&first).await.unwrap(), &ArchiveAccess::default()).await.unwrap();
+    let trail = Trail::open(&first).await.unwrap();
+    let held = apply_erasures(&trail, &[first.name().to_owned()], &ArchiveAccess::default()).await.unwrap();
     assert!(!held.is_complete() && held.on_nodes[0].values == 400 - 32);
 }
 

@@ -8,12 +8,13 @@ use bytes::Bytes;
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use prost::Message;
 use quorate_client::files::read_text;
+use quorate_core::failure::Kind;
 use reqwest::{Certificate, Client, ClientBuilder, Identity, Url};
 use tokio::runtime::Handle;
 use zeroize::Zeroizing;
 
 use super::wire::{OpenSessionRequest, OpenSessionResponse};
-use crate::error::{Error, ErrorKind};
+use crate::error::Error;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the server may be silent in a call.
@@ -71,7 +72,7 @@ impl Failure {
     pub(super) fn into_error(self, action: &str, next: &str) -> Error {
         match self {
             Self::Unreachable(cause) => Error::Source {
-                kind: ErrorKind::Unavailable,
+                kind: Kind::Unavailable,
                 message: format!("cannot {action}: no answer from immudb: {cause}"),
                 hint: Some(
                     "check that it runs and that this is its gRPC port, usually 3322. Another machine must prove its name with TLS: \

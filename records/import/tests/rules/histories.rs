@@ -1,7 +1,7 @@
 //! Tables whose rows are revisions, and the cursors that record how much of them is imported.
 
 use quorate_client::{Bytes, Query, ReadOptions, Revision, Transaction};
-use quorate_import::ErrorKind::{Rejected, Unverified};
+use quorate_core::failure::Kind::{Failed, Unverified};
 use quorate_import::table::WriteMode::History;
 
 use crate::support::{Importer, assert_refused, stored};
@@ -46,9 +46,9 @@ async fn a_source_that_does_not_continue_the_import_is_refused() {
     importer.run(&rows(9)).await.unwrap();
     let changed = rows(12).replace("p2,8", "p2,changed");
     assert_refused(importer.run(&changed).await, Unverified, "not the one that was imported: row 9");
-    assert_refused(importer.run(&rows(6)).await, Rejected, "already imported up to row 9");
+    assert_refused(importer.run(&rows(6)).await, Failed, "already imported up to row 9");
     importer.options.prefix = "b/".to_owned();
-    assert_refused(importer.run(&rows(9)).await, Rejected, "was imported with --prefix");
+    assert_refused(importer.run(&rows(9)).await, Failed, "was imported with --prefix");
     importer.options.name = Some("again".to_owned());
     assert_eq!(importer.counts(&rows(9)).await, [0, 9]);
 }

@@ -1,7 +1,7 @@
 //! Tables in which each row has a key of its own.
 
 use quorate_client::{ReadOptions, Revision, Transaction};
-use quorate_import::ErrorKind::Rejected;
+use quorate_core::failure::Kind::Failed;
 use quorate_import::table::WriteMode;
 
 use crate::support::{Importer, assert_refused, stored};
@@ -15,7 +15,7 @@ async fn a_fault_in_the_last_line_and_a_dry_run_write_nothing() {
     let mut importer = Importer::new(WriteMode::Insert);
     // More rows than one transaction holds.
     let valid = rows(1..=5_000);
-    assert_refused(importer.run(&format!("{valid} 1,2,3")).await, Rejected, "line 5002");
+    assert_refused(importer.run(&format!("{valid} 1,2,3")).await, Failed, "line 5002");
     importer.options.dry_run = true;
     assert_eq!(importer.counts("1,ann 2,bob").await, [0, 2]);
     assert_eq!(importer.history("1").await, []);
@@ -36,7 +36,7 @@ async fn a_changed_row_is_written_only_by_an_update() {
     let mut importer = Importer::new(WriteMode::Insert);
     importer.options.prefix = "a/".to_owned();
     importer.run("60,ann 61,ann").await.unwrap();
-    assert_refused(importer.run("60,bob").await, Rejected, "another value under the key a/60");
+    assert_refused(importer.run("60,bob").await, Failed, "another value under the key a/60");
     importer.write = WriteMode::Update;
     assert_eq!(importer.counts("60,bob 61,ann").await, [1, 1]);
     assert_eq!(importer.counts("60,bob 61,ann").await, [2, 0]);
@@ -50,7 +50,7 @@ async fn an_import_cannot_lift_an_untrust() {
         let importer = Importer::new(mode);
         importer.ledger.commit(Transaction::new().put(record.clone(), "untrusted")).await.unwrap();
         for key in [format!("_seal/{record}"), "_privileged/notary/retractions".to_owned()] {
-            assert_refused(importer.run(&format!("{key},x")).await, Rejected, "reserved for seals");
+            assert_refused(importer.run(&format!("{key},x")).await, Failed, "reserved for seals");
         }
         importer.run(&format!("{record},trusted other,x")).await.unwrap();
         for (key, is_amendment) in [(record.as_str(), true), ("other", false)] {

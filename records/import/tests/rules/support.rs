@@ -4,8 +4,9 @@ use std::fmt::Debug;
 use std::sync::{Arc, Mutex};
 
 use quorate_client::{Client, Ledger, OpKind};
+use quorate_core::failure::Kind;
 use quorate_import::table::{self, Dialect, WriteMode};
-use quorate_import::{Error, ErrorKind, Event, Options, Report, Source, import};
+use quorate_import::{Error, Event, Options, Report, Source, import};
 use quorate_memory::MemoryCluster;
 use tempfile::NamedTempFile;
 
@@ -73,7 +74,7 @@ pub(crate) fn stored(id: &str, result: &str) -> Option<String> {
 }
 
 #[track_caller]
-pub(crate) fn assert_refused(result: Result<impl Debug, Error>, expected: ErrorKind, words: &str) {
+pub(crate) fn assert_refused(result: Result<impl Debug, Error>, expected: Kind, words: &str) {
     match result {
         Err(Error::Source { kind, message, .. }) if kind == expected && message.contains(words) => {}
         other => panic!("expected {expected:?} with {words:?}: {other:?}"),

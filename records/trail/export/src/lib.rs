@@ -36,5 +36,5 @@ pub use rows_file::Format;
 pub use scope::Scope;
 pub use streams::{StreamCount, Streams};
 pub use summary::{End, Summary, TrailSummary};
-pub use trail::{export, export_streams, export_trail};
-pub use verify::{checkpoints, unknown_signers, verify, verify_scope, verify_with};
+pub use trail::{export, export_streams};
+pub use verify::{checkpoints, unknown_signers, verify, verify_scope};

@@ -29,18 +29,11 @@ use crate::trail;
 /// # Errors
 /// [`VerifyError`] names the first line or row that does not verify.
 pub fn verify(policy: &Policy, rows: impl Read, proof: impl Read) -> Result<Summary, VerifyError> {
-    verify_with(&Signers::new(policy), rows, proof)
+    verify_scope(&Signers::new(policy), &Scope::default(), rows, proof)
 }
 
-/// Like [`verify`], for a range that other nodes than those of the policy may have signed.
-///
-/// # Errors
-/// As [`verify`].
-pub fn verify_with(signers: &Signers, rows: impl Read, proof: impl Read) -> Result<Summary, VerifyError> {
-    verify_scope(signers, &Scope::default(), rows, proof)
-}
-
-/// Like [`verify_with`], for a range of a named ledger or trail, of some streams, or of one ledger of a trail.
+/// Like [`verify`], for a range of a named ledger or trail, of some streams, or of one ledger of a trail. Other nodes than those of
+/// the policy may have signed it.
 ///
 /// # Errors
 /// As [`verify`].

@@ -42,24 +42,12 @@ pub async fn export(
     files: (impl Write, impl Write),
     progress: impl FnMut(u64, u64),
 ) -> Result<Summary, ExportError> {
-    export_trail(&Box::pin(Trail::open(ledger)).await?, times, format, files, progress).await
+    let trail = Box::pin(Trail::open(ledger)).await?;
+    Box::pin(export_streams(&trail, &Streams::all(), times, format, files, progress)).await
 }
 
-/// Like [`export`], for a trail that is already open, or a [single](Trail::single) ledger of it.
-///
-/// # Errors
-/// As [`export`].
-pub async fn export_trail(
-    trail: &Trail,
-    times: Range<Micros>,
-    format: Format,
-    files: (impl Write, impl Write),
-    progress: impl FnMut(u64, u64),
-) -> Result<Summary, ExportError> {
-    Box::pin(export_streams(trail, &Streams::all(), times, format, files, progress)).await
-}
-
-/// Like [`export_trail`], for the puts and deletes of some streams. `docs/ranges.md` lists what the proof discloses of other keys.
+/// Like [`export`], for an open trail or a [single](Trail::single) ledger of it, and for all keys or the puts and deletes of some streams.
+/// `docs/ranges.md` lists what the proof discloses of other keys.
 ///
 /// # Errors
 /// As [`export`].

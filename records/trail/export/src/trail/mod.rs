@@ -11,6 +11,6 @@ mod rotations;
 mod system;
 mod verify;
 
-pub use export::{export, export_streams, export_trail};
+pub use export::{export, export_streams};
 pub(crate) use system::system_signers;
 pub(crate) use verify::{verify, verify_ledger};
