@@ -139,7 +139,7 @@ struct Document {
     ledgers: Vec<AuditedLedger>,
 }
 
-crate::error::diagnosed!(SuccessionError, quorate_audit::WitnessKeyError);
+crate::error::diagnosed!(ServiceError, quorate_audit::WitnessKeyError);
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     match &args.command {
@@ -196,7 +196,7 @@ async fn audit(global: &Global, session: &Session, args: &Args) -> Result<Exit, 
     let report = |event: Event<'_>| show(session.output, event, has_labels);
     if !args.accept_loss.is_empty() {
         let steps = carry_over(&session.client, &config.directory, &config.ledgers, &args.accept_loss).await;
-        let steps = steps.map_err(|error| not_carried_over(global, error))?;
+        let steps = steps.map_err(|error| stopped(global, error.into()))?;
         if !steps.iter().any(|step| matches!(step, Succession::SetAside { .. })) {
             session.output.hint("--accept-loss had no effect, because no audited entries are missing");
         }
@@ -276,22 +276,9 @@ fn show(output: Output, event: Event<'_>, has_labels: bool) {
 fn stopped(global: &Global, error: ServiceError) -> CliError {
     match error {
         ServiceError::Ledger { name, source } => failed(global, &name, *source),
-        ServiceError::Client(error) => error.into(),
-        ServiceError::Sigstore(error) => error.into(),
-        ServiceError::File(error) => error.into(),
-        ServiceError::Key(error) => error.into(),
-        ServiceError::Succession(error) => not_carried_over(global, error),
-        ServiceError::Retired(_) => {
-            CliError::failed(error, "check the policy; to audit that cluster again, use another --dir")
+        ServiceError::Succession(SuccessionError::Forked { name, finding }) => {
+            failed(global, &name, AuditError::from(finding).into())
         }
-        ServiceError::NoKey => CliError::usage(error, "`quorate audit key` creates one"),
-        error => CliError::other(error),
-    }
-}
-
-fn not_carried_over(global: &Global, error: SuccessionError) -> CliError {
-    match error {
-        SuccessionError::Forked { name, finding } => failed(global, &name, AuditError::from(finding).into()),
         error => error.into(),
     }
 }

@@ -21,6 +21,7 @@ use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use quorate_client::files::{FileError, create_directory};
 use quorate_client::{Client, Error, Ledger, LogIndex, Policy, ReadOptions};
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_core::key::VerifierKey;
 use quorate_core::name::LedgerName;
 use quorate_core::report::{optional_text, text};
@@ -30,7 +31,7 @@ use serde::Serialize;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
-use crate::auditor::{Auditor, Bounds};
+use crate::auditor::{AuditError, Auditor, Bounds};
 use crate::bookmark::{Bookmark, Check};
 use crate::follow::{FollowError, Followed, Options, Submissions, follow, lacks_cosigners};
 use crate::log_witness::LogWitness;
@@ -164,6 +165,30 @@ pub enum ServiceError {
     Listen { address: SocketAddr, source: io::Error },
     #[error("the witness has stopped")]
     WitnessStopped,
+}
+
+impl Diagnose for ServiceError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::Ledger { source, .. } => match &**source {
+                FollowError::Client(error) => error.diagnose(),
+                FollowError::Audit { source, .. } if matches!(**source, AuditError::Finding(_)) => {
+                    Kind::Unverified.diagnosis()
+                }
+                FollowError::Audit { .. } => Kind::Failed.diagnosis(),
+            },
+            Self::Client(error) => error.diagnose(),
+            Self::File(error) => error.diagnose(),
+            Self::Key(error) => error.diagnose(),
+            Self::Sigstore(error) => error.diagnose(),
+            Self::Succession(error) => error.diagnose(),
+            Self::Retired(_) => {
+                Kind::Failed.advise("check the policy; to audit that cluster again, use another --dir")
+            }
+            Self::NoKey => Kind::Invalid.advise("`quorate audit key` creates one"),
+            _ => Kind::Failed.diagnosis(),
+        }
+    }
 }
 
 /// An auditor that has opened its files and its port, and is ready to [run](Service::run).

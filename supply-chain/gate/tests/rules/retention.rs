@@ -1,7 +1,7 @@
 //! Routine retention must not open a gate.
 
 use futures::TryStreamExt as _;
-use quorate_admin::retention::{Selection, plan};
+use quorate_admin::retention::{Scope, Selection, plan_trail};
 use quorate_client::{LogIndex, LogRecord, Micros, Transaction};
 use quorate_gate::Rule;
 use quorate_keys::registry::is_protected;
@@ -50,8 +50,9 @@ async fn erasing_everything_that_is_old_changes_no_decision() {
     let everything =
         Selection { written: Some(Micros::new(0)..Micros::new(u64::MAX)), ..Selection::default() };
     let mut erased = 0;
-    let plan = plan(&ledger, &everything).await.unwrap();
-    plan.execute(&ledger, std::future::pending(), |count| erased += count).await.unwrap();
+    let scope = Scope::open(&ledger, false).await.unwrap();
+    let plan = plan_trail(&scope, &everything, None).await.unwrap();
+    plan.execute(std::future::pending(), |count| erased += count).await.unwrap();
     for (before, after) in before.iter().zip(decide_all().await) {
         assert_eq!(before.refusals, after.refusals);
     }

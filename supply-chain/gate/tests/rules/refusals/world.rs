@@ -306,8 +306,10 @@ impl World {
         self.clients[&Actor::Administrator].ledger(LEDGER).commit(event).await.unwrap();
         let everything =
             Selection { written: Some(Micros::new(0)..Micros::new(u64::MAX)), ..Selection::default() };
-        let plan = retention::plan(ledger, &everything).await?;
-        Ok(plan.execute(ledger, std::future::pending(), drop).await?)
+        let scope = retention::Scope::open(ledger, false).await?;
+        let plan = retention::plan_trail(&scope, &everything, None).await?;
+        plan.execute(std::future::pending(), drop).await?;
+        Ok(())
     }
 
     /// Returns `None` if the import leaves the row out.
