@@ -6,9 +6,10 @@
 
 use bytes::Bytes;
 use quorate_core::{
-    entry::{CommitLeaf, EntryError, Leaf, OpKind, Operation, TransactionLeaf, meta_digest, ops_root},
+    checker::{self, Rule, check_frame},
+    entry::{CommitLeaf, EntryError, Leaf, OpKind, Operation, TransactionLeaf, meta_digest},
     hash::{Hash, leaf_hash},
-    position::{LogIndex, Micros},
+    position::LogIndex,
 };
 use quorate_proto::v1::{Content, LogEntry};
 
@@ -25,9 +26,8 @@ pub struct Block {
 #[derive(Debug, Clone)]
 pub struct Transaction {
     index: LogIndex,
-    leaf: TransactionLeaf,
+    pub(crate) checked: checker::Transaction,
     entry: LogEntry,
-    operations: Vec<Operation>,
 }
 
 impl Block {
@@ -83,7 +83,7 @@ impl Transaction {
 
     #[must_use]
     pub const fn leaf(&self) -> &TransactionLeaf {
-        &self.leaf
+        self.checked.leaf()
     }
 
     #[must_use]
@@ -93,7 +93,7 @@ impl Transaction {
 
     #[must_use]
     pub fn operations(&self) -> &[Operation] {
-        &self.operations
+        self.checked.operations()
     }
 
     #[must_use]
@@ -118,10 +118,10 @@ impl Transaction {
         &self.entry.meta_salt
     }
 
-    /// Its leaf, its operations, and the stored entry. A content without a salt in the entry stands for none.
+    /// Its leaf and operations, and the stored entry. A content without a salt in the entry stands for none.
     #[must_use]
-    pub fn into_parts(self) -> (TransactionLeaf, Vec<Operation>, LogEntry) {
-        (self.leaf, self.operations, self.entry)
+    pub fn into_parts(self) -> (checker::Transaction, LogEntry) {
+        (self.checked, self.entry)
     }
 
     #[must_use]
@@ -173,26 +173,12 @@ impl Blocks {
     }
 
     fn close(&mut self, index: LogIndex, commit: CommitLeaf, entry: LogEntry) -> Result<Block, BlockError> {
-        if !entry.operations.is_empty() || !entry.contents.is_empty() || !entry.meta_salt.is_empty() {
-            return Err(BlockError::CommitWithData);
-        }
+        check_commit(&entry)?;
         let transactions = std::mem::take(&mut self.transactions);
         let leaf_hashes = std::mem::take(&mut self.leaf_hashes);
-        if commit.index() != Some(index) || usize::try_from(commit.tx_count).ok() != Some(transactions.len())
-        {
-            return Err(BlockError::TransactionCount {
-                claimed: commit.tx_count,
-                first: commit.first_index,
-                found: transactions.len(),
-            });
-        }
-        if let Some(other) = transactions.iter().find(|transaction| transaction.leaf.time != commit.time) {
-            return Err(BlockError::Time {
-                block: commit.time,
-                index: other.index,
-                transaction: other.leaf.time,
-            });
-        }
+        let first = transactions.first().map_or(index, Transaction::index);
+        let checked: Vec<_> = transactions.iter().map(|transaction| &transaction.checked).collect();
+        check_frame(first, &checked, &commit).map_err(|violation| violation.rule)?;
         Ok(Block { transactions, commit, leaf: entry.leaf, leaf_hashes })
     }
 }
@@ -201,23 +187,19 @@ impl Blocks {
 pub(crate) fn check_entry(entry: &LogEntry) -> Result<(), BlockError> {
     match Leaf::decode(&entry.leaf)? {
         Leaf::Transaction(leaf) => transaction(LogIndex::new(entry.index), leaf, entry.clone()).map(drop),
-        Leaf::Commit(_)
-            if entry.operations.is_empty() && entry.contents.is_empty() && entry.meta_salt.is_empty() =>
-        {
-            Ok(())
-        }
-        Leaf::Commit(_) => Err(BlockError::CommitWithData),
+        Leaf::Commit(_) => check_commit(entry),
         Leaf::Opaque(_) => Err(BlockError::UnknownLeaf),
     }
 }
 
+fn check_commit(entry: &LogEntry) -> Result<(), BlockError> {
+    let is_bare = entry.operations.is_empty() && entry.contents.is_empty() && entry.meta_salt.is_empty();
+    if is_bare { Ok(()) } else { Err(BlockError::CommitWithData) }
+}
+
 /// Checks everything that a transaction proves on its own.
 fn transaction(index: LogIndex, leaf: TransactionLeaf, entry: LogEntry) -> Result<Transaction, BlockError> {
-    if usize::try_from(leaf.op_count).ok() != Some(entry.operations.len())
-        || ops_root(&entry.operations) != leaf.ops_root
-    {
-        return Err(BlockError::OpsRoot);
-    }
+    let checked = checker::Transaction::open(leaf, &entry.operations)?;
     if entry.contents.len() != entry.operations.len() {
         return Err(BlockError::ContentCount {
             contents: entry.contents.len(),
@@ -225,16 +207,13 @@ fn transaction(index: LogIndex, leaf: TransactionLeaf, entry: LogEntry) -> Resul
         });
     }
     let salt = entry.meta_salt.as_ref().try_into().map_err(|_| BlockError::MetaSalt)?;
-    if meta_digest(&salt, &entry.meta) != leaf.meta_digest {
+    if meta_digest(&salt, &entry.meta) != checked.leaf().meta_digest {
         return Err(BlockError::MetaDigest);
     }
-    let mut operations = Vec::with_capacity(entry.operations.len());
-    for (position, (bytes, content)) in entry.operations.iter().zip(&entry.contents).enumerate() {
-        let operation = Operation::decode(bytes).map_err(|error| BlockError::Operation(position, error))?;
-        check_content(&operation, content).map_err(|problem| BlockError::Content(position, problem))?;
-        operations.push(operation);
+    for (position, (operation, content)) in checked.operations().iter().zip(&entry.contents).enumerate() {
+        check_content(operation, content).map_err(|problem| BlockError::Content(position, problem))?;
     }
-    Ok(Transaction { index, leaf, entry, operations })
+    Ok(Transaction { index, checked, entry })
 }
 
 fn check_content(operation: &Operation, content: &Content) -> Result<(), ContentError> {
@@ -265,22 +244,14 @@ pub(crate) enum BlockError {
     UnknownLeaf,
     #[error("a commit leaf with operations, contents or meta")]
     CommitWithData,
-    #[error("the operations do not lead to the leaf's ops_root")]
-    OpsRoot,
+    #[error(transparent)]
+    Rule(#[from] Rule),
     #[error("the meta has no salt of 16 bytes")]
     MetaSalt,
     #[error("the meta does not open the leaf's meta_digest")]
     MetaDigest,
-    #[error(
-        "the commit leaf says that its block has {claimed} transactions from {first} on, and there are {found}"
-    )]
-    TransactionCount { claimed: u32, first: LogIndex, found: usize },
-    #[error("the block's time is {block}, and transaction {index} says {transaction}")]
-    Time { block: Micros, index: LogIndex, transaction: Micros },
     #[error("contents of {contents} for {operations} operations")]
     ContentCount { contents: usize, operations: usize },
-    #[error("operation {0}: {1}")]
-    Operation(usize, EntryError),
     #[error("operation {0}: {1}")]
     Content(usize, ContentError),
 }

@@ -37,6 +37,7 @@ mod erasure;
 mod error;
 mod export;
 mod folder;
+mod known_requests;
 mod leftover;
 mod manifest;
 mod merge;

@@ -1,22 +1,26 @@
 //! Verifying an archive: recomputes every root, without the code of a node.
 //!
-//! For each ledger it checks the log root over the leaves at the checkpoint's size, the revisions and previous
-//! indexes of each key, the state root in each commit leaf, and that times and epochs never fall. A value may
+//! For each ledger it checks every block with [`check_block`], and the log root at the checkpoint's size. A value may
 //! be missing only if an operation in the log, or in the control ledger of its trail, erased it. The archive must have
 //! exactly the ledgers that its `_system` has registered, apart from expired ones, so none can be left out.
 //!
 //! Memory: the newest operation of every key, for one ledger at a time, and one segment. The verification of an export keeps most
-//! keys in a temporary file instead.
+//! keys in a temporary file instead. The [known requests](KnownRequests) of a busy ledger move into one in either case.
 
-use std::{collections::BTreeSet, io, path::Path, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    env, io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use quorate_core::{
+    checker::{Changes, CheckError, LedgerState, Newest, Predecessor, Violation, check_block},
     entry::{OpKind, Operation},
     hash::Hash,
     name::{ClusterOrigin, LedgerName, NameError},
     policy::{CertifiedCheckpoint, Policy},
     position::{Epoch, LogIndex, Micros, Revision, TreeSize},
-    state_tree::leaf_hash,
     system::dropped::DROPPED_PREFIX,
     trail::{self, StandIn},
     tree::Frontier,
@@ -25,6 +29,7 @@ use quorate_core::{
 use crate::{
     block::{Block, Transaction},
     error::{ArchiveError, Gap},
+    known_requests::KnownRequests,
     manifest::{ArchivedLedger, MANIFEST, order_of},
     obligations::Obligations,
     reader::Archive,
@@ -184,6 +189,7 @@ impl Archive {
         for (ledger, certified) in copies {
             let name = &ledger.name;
             let (is_control, is_rotated) = (is_control(name), obligations.is_rotated(name));
+            let wrong = |problem| self.wrong(ledger, problem);
             let mut state = LedgerReplay::default();
             let mut kept = 0;
             self.walk(ledger, |block| {
@@ -194,15 +200,15 @@ impl Archive {
                 } else if is_rotated {
                     kept += state.account_for_trail(name, &block, &obligations);
                 }
-                state.push(&block).map_err(|(index, problem)| self.wrong(ledger, index, problem))?;
+                state.push(&block).map_err(wrong)?;
                 progress(u64::try_from(block.len()).unwrap_or(u64::MAX));
                 Ok::<_, ArchiveError>(())
             })?;
             if name.is_registry() {
-                registered = state.registered().map_err(|problem| self.whole(ledger, problem))?;
+                registered = state.registered().map_err(wrong)?;
             }
             let finished = state.finish(name, certified, ledger.bytes());
-            verified.ledgers.push(finished.map_err(|problem| self.whole(ledger, problem))?);
+            verified.ledgers.push(finished.map_err(wrong)?);
             verified.gaps.extend((kept > 0).then(|| Gap::KeepsErased { ledger: name.clone(), values: kept }));
         }
         self.check_registry(&registered)?;
@@ -241,19 +247,16 @@ impl Archive {
         Err(ArchiveError::Ledger { path, ledger, problem: problem.to_owned() })
     }
 
-    /// The error for a leaf, with the file that holds it.
-    fn wrong(&self, ledger: &ArchivedLedger, index: LogIndex, problem: ReplayError) -> ArchiveError {
-        let segment = ledger.segments.iter().rfind(|segment| segment.first <= index);
+    /// The error for a problem, with the file that holds it.
+    fn wrong(&self, ledger: &ArchivedLedger, problem: ReplayError) -> ArchiveError {
+        let segment = match &problem {
+            ReplayError::Leaf(violation) => {
+                ledger.segments.iter().rfind(|segment| segment.first <= violation.index)
+            }
+            _ => None,
+        };
         let path = segment.map_or_else(|| self.path(MANIFEST), |one| self.path(&ledger.file(one)));
-        ArchiveError::Entry { path, ledger: ledger.name.clone(), index, problem: problem.to_string() }
-    }
-
-    fn whole(&self, ledger: &ArchivedLedger, problem: ReplayError) -> ArchiveError {
-        ArchiveError::Ledger {
-            path: self.path(MANIFEST),
-            ledger: ledger.name.clone(),
-            problem: problem.to_string(),
-        }
+        problem.in_file(path, &ledger.name, &env::temp_dir())
     }
 }
 
@@ -262,6 +265,7 @@ impl Archive {
 pub(crate) struct LedgerReplay {
     log: Frontier,
     tree: SpillingTree,
+    requests: KnownRequests,
     time: Micros,
     epoch: Epoch,
     transactions: u64,
@@ -286,18 +290,8 @@ const EXPLAINED: Value = [0; 17];
 pub(crate) enum ReplayError {
     #[error(transparent)]
     Spill(#[from] io::Error),
-    #[error("its time or epoch is earlier than that of the block before")]
-    OutOfOrder,
-    #[error("it deletes a key that does not exist")]
-    DeleteOfAbsent,
-    #[error("it erases revision {0} of a key that has none")]
-    EraseOfUnknown(Revision),
-    #[error(
-        "revision {revision} of a key with the previous index {prev_index:?}, and the write before is {previous:?}"
-    )]
-    Revision { revision: Revision, prev_index: Option<u64>, previous: Option<(u64, u64)> },
-    #[error("the operations lead to the state root {computed}, and the commit leaf says {claimed}")]
-    StateRoot { computed: Hash, claimed: Hash },
+    #[error(transparent)]
+    Leaf(Violation),
     #[error(
         "its {size} leaves lead to the root {root}, and the checkpoint of size {certified_size} says {certified_root}"
     )]
@@ -308,35 +302,46 @@ pub(crate) enum ReplayError {
     Registry(String, NameError),
 }
 
-/// A leaf, and what is wrong there.
-pub(crate) type LeafProblem = (LogIndex, ReplayError);
+impl ReplayError {
+    /// The error for a ledger whose leaves are in `path`. A failure of the temporary file is no fault of the ledger.
+    pub(crate) fn in_file(self, path: PathBuf, ledger: &LedgerName, temporary: &Path) -> ArchiveError {
+        let ledger = ledger.clone();
+        match self {
+            Self::Spill(error) => {
+                ArchiveError::io("use a temporary file (TMPDIR sets its directory)", temporary)(error)
+            }
+            Self::Leaf(Violation { index, rule }) => {
+                ArchiveError::Entry { path, ledger, index, problem: rule.to_string() }
+            }
+            problem => ArchiveError::Ledger { path, ledger, problem: problem.to_string() },
+        }
+    }
+}
 
 impl LedgerReplay {
-    /// A replay that holds only about `held_keys` keys in memory.
+    /// A replay that holds only about `held_keys` keys in memory, and spends as much memory on requests.
     pub(crate) fn spilling(
         directory: &Path,
         held_keys: usize,
         accounted_for: Arc<BTreeSet<ValuePosition>>,
     ) -> Self {
+        let requests = KnownRequests::new(directory, held_keys.saturating_mul(200));
         let [tree, absent] = [(); 2].map(|()| SpillingTree::new(directory.to_owned(), held_keys));
-        Self { tree, absent, accounted_for, finds_kept: true, ..Self::default() }
+        Self { tree, requests, absent, accounted_for, finds_kept: true, ..Self::default() }
     }
 
-    pub(crate) fn push(&mut self, block: &Block) -> Result<(), LeafProblem> {
+    pub(crate) fn push(&mut self, block: &Block) -> Result<(), ReplayError> {
+        let previous = Predecessor { size: self.log.size(), time: self.time, epoch: self.epoch };
         let commit = block.commit();
-        let at = commit.index().unwrap_or(commit.first_index);
-        if commit.time < self.time || commit.epoch < self.epoch {
-            return Err((at, ReplayError::OutOfOrder));
-        }
         (self.time, self.epoch) = (commit.time, commit.epoch);
+        let transactions: Vec<_> = block.transactions().iter().map(|it| &it.checked).collect();
+        check_block(self, previous, &transactions, commit).map_err(|error| match error {
+            CheckError::Violation(violation) => ReplayError::Leaf(violation),
+            CheckError::State(error) => ReplayError::Spill(error),
+        })?;
         for transaction in block.transactions() {
             self.transactions = self.transactions.saturating_add(1);
-            self.note_contents(transaction).map_err(|error| (at, ReplayError::Spill(error)))?;
-        }
-        self.write(block)?;
-        let root = self.tree.root();
-        if root != commit.state_root {
-            return Err((at, ReplayError::StateRoot { computed: root, claimed: commit.state_root }));
+            self.note_contents(transaction)?;
         }
         self.log.extend(block.leaf_hashes().iter().copied());
         Ok(())
@@ -398,31 +403,6 @@ impl LedgerReplay {
         Ok(())
     }
 
-    /// Applies the writes of a block, each after the key's previous write. Branches that they share are hashed
-    /// once.
-    fn write(&mut self, block: &Block) -> Result<(), LeafProblem> {
-        let failed = |error| (block.first(), ReplayError::Spill(error));
-        let mut edit = self.tree.edit().map_err(failed)?;
-        for transaction in block.transactions() {
-            let index = transaction.index();
-            for (operation, bytes) in transaction.operations().iter().zip(transaction.operation_bytes()) {
-                if edit.is_full() {
-                    drop(edit);
-                    edit = self.tree.edit().map_err(failed)?;
-                }
-                let key = &operation.key;
-                let checked = if operation.kind == OpKind::Erase {
-                    erases(operation, edit.get(key).map_err(failed)?.and_then(brief))
-                } else {
-                    let before = edit.insert(key, leaf_hash(index, bytes), value_of(index, operation));
-                    follows(operation, before.map_err(failed)?.and_then(brief))
-                };
-                checked.map_err(|problem| (index, problem))?;
-            }
-        }
-        Ok(())
-    }
-
     /// The ledgers that `_system` has registered and not dropped.
     fn registered(&mut self) -> Result<BTreeSet<LedgerName>, ReplayError> {
         let mut names = BTreeSet::new();
@@ -476,46 +456,51 @@ impl LedgerReplay {
     }
 }
 
-/// A key's newest write: log index, revision and kind.
-type Newest = (LogIndex, Revision, OpKind);
+impl LedgerState for LedgerReplay {
+    type Error = io::Error;
+
+    fn newest(&mut self, key: &[u8]) -> io::Result<Option<Newest>> {
+        Ok(self.tree.edit()?.get(key)?.and_then(newest_in))
+    }
+
+    fn not_after(&mut self, request: &Hash) -> io::Result<Option<Micros>> {
+        self.requests.not_after(request)
+    }
+
+    fn may_have_written(&mut self, _: &Operation) -> io::Result<bool> {
+        Ok(true)
+    }
+
+    fn apply(&mut self, changes: &Changes<'_>) -> io::Result<Hash> {
+        for (request, (_, not_after)) in &changes.requests {
+            self.requests.insert(request, *not_after, self.time)?;
+        }
+        // One edit hashes the branches that the writes share only once.
+        let mut edit = self.tree.edit()?;
+        for (key, write) in &changes.writes {
+            if edit.is_full() {
+                drop(edit);
+                edit = self.tree.edit()?;
+            }
+            edit.insert(key, write.state_leaf().hash(), value_of(write.newest()))?;
+        }
+        drop(edit);
+        Ok(self.tree.root())
+    }
+}
 
 /// What the tree holds of a write.
-fn value_of(index: LogIndex, operation: &Operation) -> Value {
-    let mut value = [operation.kind.to_byte(); 17];
-    value[1..9].copy_from_slice(&index.get().to_be_bytes());
-    value[9..].copy_from_slice(&operation.revision.to_be_bytes());
+fn value_of(newest: Newest) -> Value {
+    let mut value = [newest.kind.to_byte(); 17];
+    value[1..9].copy_from_slice(&newest.index.to_be_bytes());
+    value[9..].copy_from_slice(&newest.revision.to_be_bytes());
     value
 }
 
-fn brief([kind, rest @ ..]: Value) -> Option<Newest> {
-    let index = LogIndex::from_be_bytes(*rest.first_chunk()?);
-    Some((index, Revision::from_be_bytes(*rest.last_chunk()?), OpKind::from_byte(kind).ok()?))
-}
-
-/// Checks that an erase names a write that the key has.
-fn erases(operation: &Operation, newest: Option<Newest>) -> Result<(), ReplayError> {
-    let erased = operation.prev_index.filter(|_| operation.revision >= Revision::FIRST);
-    let known = newest.zip(erased).is_some_and(|((index, revision, _), erased)| {
-        operation.revision < revision && erased < index || (operation.revision, erased) == (revision, index)
-    });
-    if known { Ok(()) } else { Err(ReplayError::EraseOfUnknown(operation.revision)) }
-}
-
-/// Checks that a write has the revision after the key's newest write, and names its log index.
-fn follows(operation: &Operation, newest: Option<Newest>) -> Result<(), ReplayError> {
-    let expected = match newest {
-        None => Some(Revision::FIRST),
-        Some((_, revision, _)) => revision.next(),
-    };
-    if Some(operation.revision) != expected || operation.prev_index != newest.map(|(index, _, _)| index) {
-        return Err(ReplayError::Revision {
-            revision: operation.revision,
-            prev_index: operation.prev_index.map(LogIndex::get),
-            previous: newest.map(|(index, revision, _)| (index.get(), revision.get())),
-        });
-    }
-    if operation.kind == OpKind::Delete && newest.is_none_or(|(_, _, kind)| kind != OpKind::Put) {
-        return Err(ReplayError::DeleteOfAbsent);
-    }
-    Ok(())
+fn newest_in([kind, rest @ ..]: Value) -> Option<Newest> {
+    Some(Newest {
+        index: LogIndex::from_be_bytes(*rest.first_chunk()?),
+        kind: OpKind::from_byte(kind).ok()?,
+        revision: Revision::from_be_bytes(*rest.last_chunk()?),
+    })
 }

@@ -17,6 +17,7 @@
 //! | hash, build and verify the log's tree | [`hash`], [`tree`], [`proof`] |
 //! | hash, build and verify the state's tree | [`state_tree`] |
 //! | read what a ledger stores | [`entry`], [`block`] |
+//! | decide whether a block follows its predecessor | [`checker`] |
 //! | read, sign and verify the records of `_system` | [`system`] |
 //! | decide which writes need the right to replace, or a signature | [`seal`] |
 //! | make a transaction conditional | [`precondition`] |
@@ -37,6 +38,7 @@ pub mod answer;
 pub mod authorship;
 pub mod batch;
 pub mod block;
+pub mod checker;
 pub mod checkpoint;
 pub mod display;
 pub mod entry;

@@ -207,14 +207,10 @@ impl Export {
         let certified =
             certified.map_err(|source| ArchiveError::Policy { path, ledger: name.clone(), source })?;
         let (path, entries) = leaves_file::read_entries(&*self.storage, name, &self.identities)?;
-        let wrong =
-            |problem: String| ArchiveError::Ledger { path: path.clone(), ledger: name.clone(), problem };
+        let wrong = |problem: ReplayError| problem.in_file(path.clone(), name, &self.temporary);
         let mut blocks = Blocks::default();
         let erased = if name.is_system() { Arc::default() } else { Arc::clone(&self.erased_elsewhere) };
         let mut state = LedgerReplay::spilling(&self.temporary, self.held_keys, erased);
-        let spilling = |error| {
-            ArchiveError::io("use a temporary file (TMPDIR sets its directory)", &self.temporary)(error)
-        };
         let mut tiles = Tiles::compared(Arc::clone(&self.storage), format!("{name}/tile"));
         for entry in entries {
             let (entry, index) = (entry?, blocks.next());
@@ -226,19 +222,12 @@ impl Export {
             };
             tiles.push(&entry.leaf)?;
             let Some(block) = blocks.push(entry).map_err(|error| at(error.to_string()))? else { continue };
-            state.push(&block).map_err(|(index, problem)| match problem {
-                ReplayError::Spill(error) => spilling(error),
-                problem => ArchiveError::Entry {
-                    path: path.clone(),
-                    ledger: name.clone(),
-                    index,
-                    problem: problem.to_string(),
-                },
-            })?;
+            state.push(&block).map_err(wrong)?;
             each(name, &block);
         }
         if !blocks.is_between_blocks() {
-            return Err(wrong("the last block has no commit leaf".to_owned()));
+            let problem = "the last block has no commit leaf".to_owned();
+            return Err(ArchiveError::Ledger { path, ledger: name.clone(), problem });
         }
         tiles.finish()?;
         let files = self.storage.list(name.as_str())?;
@@ -247,9 +236,6 @@ impl Export {
             .find(|file| path.ends_with(&file.name))
             .and_then(|file| file.bytes)
             .unwrap_or_default();
-        state.finish(name, certified, bytes).map_err(|problem| match problem {
-            ReplayError::Spill(error) => spilling(error),
-            problem => wrong(problem.to_string()),
-        })
+        state.finish(name, certified, bytes).map_err(wrong)
     }
 }

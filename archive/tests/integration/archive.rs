@@ -9,7 +9,7 @@ use std::{
     },
 };
 
-use quorate_archive::{Archive, ArchiveError, Folder, Item, Storage, Verified, Writer};
+use quorate_archive::{Archive, ArchiveError, Export, Folder, Item, Storage, Verified, Writer};
 use quorate_core::position::LogIndex;
 use quorate_fixtures::archive::{Cluster, entries, name, write};
 use quorate_model::{Op, Stored, put};
@@ -166,6 +166,65 @@ fn a_wrong_state_root_under_right_signatures_is_found() {
     cluster.backup(dir.path()).unwrap();
     let error = verify(dir.path(), &cluster).unwrap_err().to_string();
     assert!(error.contains("state root") && error.contains("leaf 9"), "{error}");
+}
+
+/// Two transactions with one idempotency key, one second apart. The first is known for so many microseconds.
+fn repeating(known_us: u64) -> Cluster {
+    let mut cluster = storied();
+    let ledger = cluster.default();
+    let time = ledger.times.last().unwrap() + 1_000_000;
+    ledger.commit(b"twice", time + known_us, &[put("d", "first")]);
+    ledger.commit(b"twice", time + 2_000_000, &[put("d", "second")]);
+    cluster
+}
+
+/// What the verifiers of backups and of exports, with and without a temporary file, and the reference verifier refuse.
+fn refusals(cluster: &Cluster) -> [Option<String>; 4] {
+    let dir = tempfile::tempdir().unwrap();
+    let [backup, export, policy] = ["backup", "export", "policy"].map(|name| dir.path().join(name));
+    cluster.backup(&backup).unwrap();
+    Archive::open(&backup).unwrap().export(&export, |_| {}).unwrap();
+    fs::write(&policy, cluster.policy().to_string()).unwrap();
+    let refusal = |result: Result<Verified, ArchiveError>| {
+        result.err().inspect(|error| assert!(error.is_refusal(), "{error}")).map(|error| error.to_string())
+    };
+    let exported = |keys| Export::open(&export).unwrap().hold_keys(keys).verify(&cluster.policy(), |_, _| {});
+    let reference = quorate_verify_export::verify_export(&export, &policy, |_, _| ());
+    [
+        refusal(verify(&backup, cluster)),
+        refusal(exported(1_000)),
+        refusal(exported(4)),
+        reference.err().map(|error| error.to_string()),
+    ]
+}
+
+#[test]
+fn a_request_may_be_repeated_only_after_it_has_expired() {
+    assert_eq!(refusals(&repeating(999_999)), [None, None, None, None]);
+    for refusal in refusals(&repeating(1_000_000)) {
+        let refusal = refusal.unwrap();
+        assert!(refusal.contains("leaf 10") && refusal.contains("executed again"), "{refusal}");
+    }
+}
+
+#[test]
+fn every_verifier_finds_what_an_auditor_finds() {
+    let lies: [Lie<Cluster>; 3] = [
+        ("without transactions", |cluster| cluster.default().next_block(&[])),
+        ("is before its time", |cluster| {
+            cluster.default().commit(b"late", 1, &[put("d", "four")]);
+        }),
+        ("too far", |cluster| {
+            cluster.default().commit(b"early", u64::MAX, &[put("d", "four")]);
+        }),
+    ];
+    for (words, lie) in lies {
+        let mut cluster = storied();
+        lie(&mut cluster);
+        for refusal in refusals(&cluster) {
+            assert!(refusal.as_ref().is_some_and(|it| it.contains(words)), "{words}: {refusal:?}");
+        }
+    }
 }
 
 #[test]

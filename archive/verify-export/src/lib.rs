@@ -1,13 +1,14 @@
 //! Verifies an export of a cluster (`quorate backup export`) with the core alone: no server, no client, no network.
 //!
 //! [`verify_export`] recomputes, for each ledger, the log root from the leaves in the tiles, every tile above them,
-//! each transaction's operations, values and meta against their digests, and the state root at every commit leaf; and holds
+//! each transaction's operations, values and meta against their digests; passes every block to [`quorate_core::checker`]; and holds
 //! all of it against the checkpoint, which the policy must accept.
 //! If nodes were replaced, the export's membership file leads from the policy to the signers. Ends with an error at the first thing that is wrong.
 //!
 //! This is a reference implementation: it shares no code with `quorate-archive`, which writes exports.
 
 mod membership;
+mod recomputed;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,18 +21,20 @@ use std::{
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use prost::Message as _;
 use quorate_core::{
-    entry::{Leaf, OpKind, Operation, TransactionLeaf, meta_digest, ops_root},
+    checker::Transaction,
+    entry::{Leaf, OpKind, Operation, TransactionLeaf, meta_digest},
     hash::{Hash, leaf_hash},
     name::{LedgerName, Origin},
     note::SignedNote,
     policy::{CertifiedCheckpoint, Policy, PolicyError},
     position::LogIndex,
-    state_tree::MemoryStateTree,
     system::frozen::{FROZEN_PREFIX, FreezeRecord},
     trail::StandIn,
     tree::Frontier,
 };
 use serde_json::Value;
+
+use crate::recomputed::Recomputed;
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
 
@@ -59,8 +62,13 @@ pub fn verify_export(dir: &Path, policy: &Path, mut verified: impl FnMut(&str, u
     for name in names {
         let name = name.as_str().ok_or("a ledger's name is no string")?;
         let dir = dir.join(name);
-        let state =
-            State { name, tree: MemoryStateTree::default(), absent: BTreeMap::new(), trails: &mut trails };
+        let state = State {
+            name,
+            recomputed: Recomputed::default(),
+            open: Vec::new(),
+            absent: BTreeMap::new(),
+            trails: &mut trails,
+        };
         let read = certify(&dir, &policy, &later).and_then(|certified| ledger(&dir, &certified, state));
         ledgers.push((name, read.map_err(|error| format!("{name}: {error}"))?));
     }
@@ -168,7 +176,9 @@ struct Trails {
 /// The present state of a ledger, and the values that are not there and were not erased so far.
 struct State<'a> {
     name: &'a str,
-    tree: MemoryStateTree,
+    recomputed: Recomputed,
+    /// The transactions of a block that has not ended.
+    open: Vec<Transaction>,
     absent: BTreeMap<(u64, Vec<u8>), StandIn>,
     trails: &'a mut Trails,
 }
@@ -181,6 +191,7 @@ fn states(dir: &Path, leaves: &[Vec<u8>], mut state: State<'_>) -> Outcome<Vec<S
     }
     match lines.next() {
         Some(_) => Err("leaves.jsonl has more lines than there are leaves".into()),
+        None if !state.open.is_empty() => Err("the last block has no commit leaf".into()),
         None => Ok(state.absent.into_values().collect()),
     }
 }
@@ -191,31 +202,28 @@ impl State<'_> {
             return Err("its line in leaves.jsonl shows another one".into());
         }
         match Leaf::decode(leaf)? {
-            Leaf::Transaction(leaf) => self.transaction(index, &leaf, line),
-            Leaf::Commit(commit) if commit.state_root == self.tree.root() => Ok(()),
-            Leaf::Commit(_) => Err("the operations lead to another state root".into()),
+            Leaf::Transaction(leaf) => self.transaction(index, leaf, line),
+            Leaf::Commit(commit) => Ok(self.recomputed.push(&std::mem::take(&mut self.open), &commit)?),
             Leaf::Opaque(_) => Err("a leaf of a later version".into()),
         }
     }
 
-    fn transaction(&mut self, index: u64, leaf: &TransactionLeaf, line: &Value) -> Outcome<()> {
-        let mut operations = Vec::new();
-        for (position, shown) in
-            (0..).zip(line.get("operations").and_then(Value::as_array).into_iter().flatten())
-        {
-            operations.push(self.operation(index, position, shown)?);
-        }
+    fn transaction(&mut self, index: u64, leaf: TransactionLeaf, line: &Value) -> Outcome<()> {
         let salt = bytes(line, "meta_salt")?.try_into().map_err(|_| "a salt has 16 bytes")?;
-        let opens = meta_digest(&salt, &bytes(line, "meta")?) == leaf.meta_digest;
-        if opens && ops_root(&operations) == leaf.ops_root {
-            return Ok(());
+        if meta_digest(&salt, &bytes(line, "meta")?) != leaf.meta_digest {
+            return Err("the meta does not open the leaf".into());
         }
-        Err("the operations or the meta do not open the leaf".into())
+        let shown = line.get("operations").and_then(Value::as_array).ok_or("operations is missing")?;
+        let encoded = shown.iter().map(|shown| bytes(shown, "operation")).collect::<Outcome<Vec<_>>>()?;
+        let transaction = Transaction::open(leaf, &encoded)?;
+        for (position, (operation, shown)) in (0..).zip(transaction.operations().iter().zip(shown)) {
+            self.contents(index, position, operation, shown)?;
+        }
+        self.open.push(transaction);
+        Ok(())
     }
 
-    fn operation(&mut self, index: u64, position: u32, shown: &Value) -> Outcome<Vec<u8>> {
-        let encoded = bytes(shown, "operation")?;
-        let operation = Operation::decode(&encoded)?;
+    fn contents(&mut self, index: u64, position: u32, operation: &Operation, shown: &Value) -> Outcome<()> {
         match (operation.kind, shown.get("wrote")) {
             (OpKind::Put, Some(wrote)) => {
                 let salt = bytes(wrote, "salt")?.try_into().map_err(|_| "a salt has 16 bytes")?;
@@ -242,15 +250,12 @@ impl State<'_> {
             (OpKind::Erase, None) => {
                 let erased = operation.prev_index.map_or(u64::MAX, LogIndex::get);
                 self.absent.remove(&(erased, operation.key.clone()));
-                self.trails.erased.extend(StandIn::erased_by(self.name, &operation));
+                self.trails.erased.extend(StandIn::erased_by(self.name, operation));
             }
             (OpKind::Delete, None) => {}
             (OpKind::Delete | OpKind::Erase, Some(_)) => return Err("contents of what wrote nothing".into()),
         }
-        if operation.kind.is_write() {
-            self.tree.insert(LogIndex::new(index), encoded.clone())?;
-        }
-        Ok(encoded)
+        Ok(())
     }
 }
 

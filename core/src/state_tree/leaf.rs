@@ -38,6 +38,11 @@ impl StateLeaf {
         Ok(Self { index, op })
     }
 
+    /// The leaf of a write that [`Operation::decode`] has accepted.
+    pub(crate) fn of(index: LogIndex, write: &Operation) -> Self {
+        Self { index, op: write.encode() }
+    }
+
     /// Log index of the transaction that wrote the key last.
     #[must_use]
     pub const fn index(&self) -> LogIndex {

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 
 use quorate_core::{
-    entry::{CommitLeaf, Leaf, Operation, TransactionLeaf},
+    checker::{CheckError, Transaction},
+    entry::{CommitLeaf, Leaf, OpKind, Operation, TransactionLeaf, ops_root, request_id},
     hash::Hash,
     name::LedgerName,
     position::{LogIndex, Micros, Revision},
 };
 use quorate_ledger::{
     effects::{Effects, LedgerEffects},
-    replay::{History, Replay, ReplayError, StoredBlock, StoredTransaction},
+    replay::{History, Replay, ReplayFault, StoredBlock, StoredTransaction},
     view::{KnownRequest, LedgerHead, LedgerId, View},
 };
 
@@ -37,8 +38,7 @@ fn leaf_of(bytes: &[u8]) -> TransactionLeaf {
 /// A block as it is stored.
 pub(crate) fn stored(effects: &LedgerEffects) -> StoredBlock {
     let transactions = effects.transactions.iter().map(|record| StoredTransaction {
-        leaf: leaf_of(&record.leaf),
-        operations: record.operations.iter().map(|bytes| Operation::decode(bytes).unwrap()).collect(),
+        checked: Transaction::open(leaf_of(&record.leaf), &record.operations).unwrap(),
         record: record.clone(),
     });
     StoredBlock { transactions: transactions.collect(), commit: commit_of(effects) }
@@ -90,7 +90,7 @@ impl Replays {
         &mut self,
         effects: &LedgerEffects,
         block: StoredBlock,
-    ) -> Result<LedgerEffects, ReplayError<ReadFailed>> {
+    ) -> Result<LedgerEffects, CheckError<ReplayFault<ReadFailed>>> {
         let replay = self.ledgers.get_mut(&effects.head.name).unwrap();
         replay.push(&Before(&self.replica.store, effects.head.id), block)
     }
@@ -124,7 +124,29 @@ pub(crate) fn without_state(effects: &LedgerEffects) -> LedgerEffects {
 }
 
 /// What must be said, and the lie that it is about.
-type Lie = (&'static str, fn(&mut StoredBlock));
+type Lie = (&'static str, fn(&mut Forged));
+
+/// A block of one transaction.
+struct Forged {
+    leaf: TransactionLeaf,
+    operations: Vec<Operation>,
+    commit: CommitLeaf,
+}
+
+/// What a replay says about a block with a lie. The leaf is made to fit the operations.
+fn refusal(mut twin: Replays, effects: &LedgerEffects, lie: fn(&mut Forged)) -> String {
+    let StoredBlock { mut transactions, commit } = stored(effects);
+    let honest = &transactions[0].checked;
+    let mut forged = Forged { leaf: honest.leaf().clone(), operations: honest.operations().to_vec(), commit };
+    lie(&mut forged);
+    let encoded: Vec<_> = forged.operations.iter().map(Operation::encode).collect();
+    forged.leaf.ops_root = ops_root(&encoded);
+    transactions[0].checked = Transaction::open(forged.leaf, &encoded).unwrap();
+    match twin.replay_one(effects, StoredBlock { transactions, commit: forged.commit }) {
+        Err(CheckError::Violation(violation)) => violation.to_string(),
+        other => panic!("{other:?}"),
+    }
+}
 
 #[test]
 fn a_block_that_does_not_follow_is_refused() {
@@ -144,43 +166,44 @@ fn a_block_that_does_not_follow_is_refused() {
     assert_eq!(honest.replay_one(&effects, stored(&effects)).unwrap(), without_state(&effects));
     honest.check_state(&original.store);
 
-    let lies: [Lie; 8] = [
-        ("revision or previous index", |block| {
-            block.transactions[0].operations[0].revision = Revision::new(3);
-        }),
-        ("revision or previous index", |block| {
-            block.transactions[0].operations[0].prev_index = Some(LogIndex::new(0));
-        }),
-        ("deletes a key that does not exist", |block| {
-            let operation = &mut block.transactions[0].operations[1];
+    let lies: [Lie; 9] = [
+        ("revision 3 after 1", |block| block.operations[0].revision = Revision::new(3)),
+        ("prev_index is 0", |block| block.operations[0].prev_index = Some(LogIndex::new(0))),
+        ("deleted and was never written", |block| {
+            let operation = &mut block.operations[1];
             (operation.key, operation.revision, operation.prev_index) =
                 (b"z".to_vec(), Revision::FIRST, None);
         }),
-        ("erases a revision that there is not", |block| {
-            let operation = &mut block.transactions[0].operations[1];
-            operation.kind = quorate_core::entry::OpKind::Erase;
-            operation.revision = Revision::new(7);
+        ("it erases revision 7", |block| {
+            block.operations[1].kind = OpKind::Erase;
+            block.operations[1].revision = Revision::new(7);
         }),
-        ("executed before", |block| {
-            let known = quorate_core::entry::request_id("anonymous", b"1").unwrap();
-            block.transactions[0].leaf.request_id = known;
-        }),
-        ("its time", |block| block.transactions[0].leaf.time = Micros::new(START)),
-        ("another commit leaf", |block| block.commit.state_root = Hash::ZERO),
-        ("another commit leaf", |block| block.commit.tx_count = 2),
+        ("executed again", |block| block.leaf.request_id = request_id("anonymous", b"1").unwrap()),
+        ("is not that of its block", |block| block.leaf.time = Micros::new(START)),
+        ("too far", |block| block.leaf.not_after = Micros::new(u64::MAX)),
+        ("state root", |block| block.commit.state_root = Hash::ZERO),
+        ("tx_count is 2", |block| block.commit.tx_count = 2),
     ];
     for (words, lie) in lies {
-        let mut block = stored(&effects);
-        lie(&mut block);
-        for transaction in &mut block.transactions {
-            let operations = transaction.operations.iter().map(|operation| operation.encode().into());
-            transaction.record.operations = operations.collect();
-        }
-        match twin().replay_one(&effects, block) {
-            Err(ReplayError::Contradiction { problem, .. }) => {
-                assert!(problem.contains(words), "{words}: {problem}")
-            }
-            other => panic!("{words}: {other:?}"),
-        }
+        let problem = refusal(twin(), &effects, lie);
+        assert!(problem.contains(words), "{words}: {problem}");
     }
+}
+
+#[test]
+fn an_erase_must_name_the_exact_place_of_an_overwritten_revision() {
+    let at = Micros::new(START + 60_000_000);
+    let mut original = Replica::with_ledgers(0, &["a"]);
+    let mut twin = Replays::new(&["a"]);
+    for name in ["1", "2", "3"] {
+        twin.replay(&original.apply(&block(START, [request("a", name, at, [put(b"k", b"value")])])));
+    }
+    let mut last = original.apply(&block(START, [request("a", "4", at, [delete(b"k")])]));
+    let problem = refusal(twin, &last.ledgers.remove(0), |block| {
+        // Revision 2 is at this index, and the newest one is later than both.
+        let operation = &mut block.operations[0];
+        (operation.kind, operation.revision, operation.prev_index) =
+            (OpKind::Erase, Revision::FIRST, Some(LogIndex::new(3)));
+    });
+    assert!(problem.contains("it erases revision 1 at 3"), "{problem}");
 }

@@ -141,7 +141,7 @@ fn stored(block: Block) -> StoredBlock {
 }
 
 fn stored_transaction(transaction: Transaction) -> StoredTransaction {
-    let (leaf, operations, entry) = transaction.into_parts();
+    let (checked, entry) = transaction.into_parts();
     let content = |content: quorate_proto::v1::Content| {
         let quorate_proto::v1::Content { salt, attributes, value, .. } = content;
         // Deletes, erases, and puts whose contents were erased.
@@ -154,7 +154,7 @@ fn stored_transaction(transaction: Transaction) -> StoredTransaction {
         meta_salt: entry.meta_salt,
         contents: entry.contents.into_iter().map(content).collect(),
     };
-    StoredTransaction { leaf, operations, record }
+    StoredTransaction { checked, record }
 }
 
 /// What the first transaction records.

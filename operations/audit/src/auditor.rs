@@ -4,10 +4,14 @@ use std::collections::VecDeque;
 use std::path::Path;
 
 use quorate_client::LogLeaf;
+use quorate_core::checker::{
+    Changes, CheckError, LedgerState, Newest, Predecessor, Transaction, Write, check_block,
+};
 use quorate_core::checkpoint::Checkpoint;
 use quorate_core::entry::{CommitLeaf, Leaf, Operation};
 use quorate_core::hash::{Hash, leaf_hash};
 use quorate_core::position::{Epoch, LogIndex, Micros, TreeSize};
+use quorate_core::state_tree::StateLeaf;
 use quorate_core::tree::Frontier;
 use quorate_ledger::effects::BucketChange;
 use quorate_ledger::error::StateTreeError;
@@ -17,7 +21,6 @@ use redb::{ReadableTable as _, Table, WriteTransaction};
 use tokio::sync::watch;
 
 use crate::finding::Finding;
-use crate::rules::{BlockError, Changes, Entry, Newest, PriorState, check_frame, judge, size_after};
 use crate::store::{
     BUCKETS, EXPIRY, LEAVES, Leaves, Position, Promise, REQUESTS, Store, StoreError, decode_leaf,
     encode_bucket, encode_leaf, put_position,
@@ -62,7 +65,7 @@ pub struct Auditor {
     state_trees: StateTrees,
     position: Position,
     /// Leaves after the position, of a block that has not ended.
-    open: Vec<Entry>,
+    open: Vec<Transaction>,
     /// The log tree including them.
     tree: Frontier,
     roots: VecDeque<(TreeSize, Hash)>,
@@ -178,10 +181,11 @@ impl Auditor {
         self.tree.push(leaf_hash(&leaf.leaf));
         match Leaf::decode(&leaf.leaf).map_err(|error| self.finding(at, error.to_string()))? {
             Leaf::Transaction(decoded) => {
-                self.open.push(Entry { index: at, leaf: decoded, operations: leaf.operations });
+                let opened = Transaction::open(decoded, &leaf.operations);
+                self.open.push(opened.map_err(|rule| self.finding(at, rule.to_string()))?);
                 Ok(())
             }
-            Leaf::Commit(commit) if leaf.operations.is_empty() => self.close(transaction, at, &commit),
+            Leaf::Commit(commit) if leaf.operations.is_empty() => self.close(transaction, &commit),
             Leaf::Commit(_) => Err(self.finding(at, "a commit leaf has no operations".to_owned())),
             Leaf::Opaque(_) => {
                 Err(self.finding(at, "a leaf of a kind that this version does not know".to_owned()))
@@ -189,67 +193,28 @@ impl Auditor {
         }
     }
 
-    /// Judges the block that ends here, and applies its changes.
-    fn close(
-        &mut self,
-        transaction: &WriteTransaction,
-        at: LogIndex,
-        commit: &CommitLeaf,
-    ) -> Result<(), AuditError> {
-        let entries = std::mem::take(&mut self.open);
-        let frame = check_frame(at, commit, &entries, self.position.time);
-        frame.map_err(|(index, what)| self.finding(index, what))?;
-        if commit.epoch < self.position.epoch {
-            let what = format!("epoch {} after {}", commit.epoch, self.position.epoch);
-            return Err(self.finding(at, what));
-        }
-        let open = |table| transaction.open_table(table).map_err(|error| self.store.error(error));
-        let mut tables = Tables {
-            leaves: open(LEAVES)?,
-            buckets: open(BUCKETS)?,
-            requests: open(REQUESTS)?,
-            expiry: open(EXPIRY)?,
-        };
-        tables.forget_before(commit.time).map_err(|error| self.store.error(error))?;
-        let changes = judge(&entries, &tables).map_err(|refused| match refused {
-            BlockError::Rule(index, what) => self.finding(index, what),
-            BlockError::Store(error) => self.store.error(error).into(),
+    /// Checks the block that ends here, and applies its changes.
+    fn close(&mut self, transaction: &WriteTransaction, commit: &CommitLeaf) -> Result<(), AuditError> {
+        let block = std::mem::take(&mut self.open);
+        let previous =
+            Predecessor { size: self.size(), time: self.position.time, epoch: self.position.epoch };
+        let tables = Tables::open(transaction, commit.time).map_err(|error| self.store.error(error))?;
+        let mut state = State { tables, state_trees: &mut self.state_trees, store: &self.store };
+        let checked = check_block(&mut state, previous, &Vec::from_iter(&block), commit);
+        drop(state);
+        checked.map_err(|error| match error {
+            CheckError::Violation(violation) => self.finding(violation.index, violation.rule.to_string()),
+            CheckError::State(error) => error.into(),
         })?;
-        let buckets = self.grow(&tables, &changes)?;
-        let root = self.state_trees.get(LEDGER).map_or(Hash::ZERO, |state_tree| state_tree.root());
-        if root != commit.state_root {
-            let what = format!(
-                "the commit leaf has the state root {}; the writes lead to {root}",
-                commit.state_root
-            );
-            return Err(self.finding(at, what));
-        }
-        tables.put(&changes, &buckets).map_err(|error| self.store.error(error))?;
-        let operations = entries.iter().map(|entry| entry.operations.len()).sum::<usize>();
-        self.operations = self.operations.saturating_add(u64::try_from(operations).unwrap_or(u64::MAX));
+        self.operations += block.iter().map(|it| u64::from(it.leaf().op_count)).sum::<u64>();
         self.position.tree = self.tree.clone();
         (self.position.time, self.position.epoch) = (commit.time, commit.epoch);
-        self.position.state_root = root;
-        self.roots.push_back((size_after(at), self.position.tree.root()));
+        self.position.state_root = commit.state_root;
+        self.roots.push_back((self.size(), self.root()));
         if self.roots.len() > ROOTS {
             self.roots.pop_front();
         }
         Ok(())
-    }
-
-    /// Applies the block's writes to the state tree.
-    fn grow(&mut self, tables: &Tables<'_>, changes: &Changes) -> Result<Vec<BucketChange>, AuditError> {
-        let leaves: Vec<(LogIndex, &[u8])> =
-            changes.writes.values().map(|(index, bytes, _)| (*index, bytes.as_slice())).collect();
-        let source = Leaves(&tables.leaves);
-        let Some(state_tree) = self.state_trees.get_mut(LEDGER) else {
-            return Err(self.store.damaged("it has no state tree").into());
-        };
-        let changed = state_tree.update(&LeafReader::new(&source), &leaves);
-        changed.map_err(|error| match error {
-            StateTreeError::Source(error) => self.store.error(error).into(),
-            damaged => self.store.damaged(damaged).into(),
-        })
     }
 
     /// Compares a checkpoint with the root that was recomputed for its size, if that is known.
@@ -307,6 +272,44 @@ impl Auditor {
     }
 }
 
+/// The audit's files and its state tree, as the checker sees them during one block.
+struct State<'a> {
+    tables: Tables<'a>,
+    state_trees: &'a mut StateTrees,
+    store: &'a Store,
+}
+
+impl LedgerState for State<'_> {
+    type Error = StoreError;
+
+    fn newest(&mut self, key: &[u8]) -> Result<Option<Newest>, StoreError> {
+        self.tables.newest(key).map_err(|error| self.store.error(error))
+    }
+
+    fn not_after(&mut self, request: &Hash) -> Result<Option<Micros>, StoreError> {
+        self.tables.not_after(request).map_err(|error| self.store.error(error))
+    }
+
+    fn may_have_written(&mut self, _: &Operation) -> Result<bool, StoreError> {
+        Ok(true)
+    }
+
+    /// If the root turns out to be wrong, the database transaction is never committed.
+    fn apply(&mut self, changes: &Changes<'_>) -> Result<Hash, StoreError> {
+        let written: Vec<_> = changes.writes.values().map(Write::state_leaf).collect();
+        let leaves: Vec<_> = written.iter().map(|leaf| (leaf.index(), leaf.op())).collect();
+        let state_tree =
+            self.state_trees.get_mut(LEDGER).ok_or_else(|| self.store.damaged("it has no state tree"))?;
+        let updated = state_tree.update(&LeafReader::new(&Leaves(&self.tables.leaves)), &leaves);
+        let buckets = updated.map_err(|error| match error {
+            StateTreeError::Source(error) => self.store.error(error),
+            damaged => self.store.damaged(damaged),
+        })?;
+        self.tables.put(&written, &buckets, changes).map_err(|error| self.store.error(error))?;
+        Ok(self.state_trees.get(LEDGER).map_or(Hash::ZERO, |state_tree| state_tree.root()))
+    }
+}
+
 type Rows<'x> = Table<'x, &'static [u8], &'static [u8]>;
 
 /// The tables of a transaction.
@@ -317,8 +320,18 @@ struct Tables<'x> {
     expiry: Rows<'x>,
 }
 
-impl PriorState for Tables<'_> {
-    type Error = redb::Error;
+impl<'x> Tables<'x> {
+    /// Opens them for a block with this time.
+    fn open(transaction: &'x WriteTransaction, time: Micros) -> Result<Self, redb::Error> {
+        let mut tables = Self {
+            leaves: transaction.open_table(LEAVES)?,
+            buckets: transaction.open_table(BUCKETS)?,
+            requests: transaction.open_table(REQUESTS)?,
+            expiry: transaction.open_table(EXPIRY)?,
+        };
+        tables.forget_before(time)?;
+        Ok(tables)
+    }
 
     fn newest(&self, key: &[u8]) -> Result<Option<Newest>, redb::Error> {
         let Some(row) = self.leaves.get(key)? else {
@@ -339,9 +352,7 @@ impl PriorState for Tables<'_> {
             bytes.map_err(|_| redb::Error::Corrupted("the row of a request does not decode".to_owned()))?;
         Ok(Some(Micros::from_be_bytes(bytes)))
     }
-}
 
-impl Tables<'_> {
     /// Forgets the requests that are no longer known at this time.
     fn forget_before(&mut self, time: Micros) -> Result<(), redb::Error> {
         let end = time.to_be_bytes();
@@ -361,9 +372,14 @@ impl Tables<'_> {
         Ok(())
     }
 
-    fn put(&mut self, changes: &Changes, buckets: &[BucketChange]) -> Result<(), redb::Error> {
-        for (key, (index, bytes, _)) in &changes.writes {
-            self.leaves.insert(key.as_slice(), encode_leaf(*index, bytes).as_slice())?;
+    fn put(
+        &mut self,
+        leaves: &[StateLeaf],
+        buckets: &[BucketChange],
+        changes: &Changes<'_>,
+    ) -> Result<(), redb::Error> {
+        for leaf in leaves {
+            self.leaves.insert(leaf.key(), encode_leaf(leaf.index(), leaf.op()).as_slice())?;
         }
         for BucketChange { first_key, bucket } in buckets {
             match bucket {
@@ -373,7 +389,7 @@ impl Tables<'_> {
                 None => drop(self.buckets.remove(first_key.as_slice())?),
             }
         }
-        for (request, not_after) in &changes.requests {
+        for (request, (_, not_after)) in &changes.requests {
             let until = not_after.to_be_bytes();
             self.requests.insert(request.as_bytes().as_slice(), until.as_slice())?;
             let row = [until.as_slice(), request.as_bytes()].concat();

@@ -2,16 +2,8 @@
 //! signed.
 //!
 //! Contract: an [`Auditor`] gets the leaves of a log with their operations, in order, and trusts only what it
-//! computed itself. Every block must follow from what came before:
-//!
-//! | what | rule |
-//! |---|---|
-//! | log tree | the leaves hash to the root of each checkpoint that is compared |
-//! | operations | decode, lead to the leaf's `ops_root`, name each key once |
-//! | revisions | each write continues its key: `revision` + 1, `prev_index` the write before; a delete has something to delete; an erase names an earlier write |
-//! | requests | no request id twice while it is known (`not_after`); `not_after` not before the block, nor too far after it |
-//! | blocks | times never fall and are one per block; `first_index`, `tx_count` and `epoch` are right |
-//! | state tree | its root after the block is the one in the commit leaf |
+//! computed itself. Every block must pass [`quorate_core::checker`], and the leaves must hash to the root of each
+//! checkpoint that is compared.
 //!
 //! Anything that does not follow is a [`Finding`], and the first one ends the audit. A problem with the
 //! auditor's own files is another kind of error, never a finding.
@@ -46,7 +38,6 @@ pub mod http;
 mod log_witness;
 mod overview;
 mod progress;
-mod rules;
 mod service;
 mod signatures;
 mod signing_keys;

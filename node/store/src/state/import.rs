@@ -13,6 +13,7 @@ use std::{collections::BTreeSet, fs, path::Path, sync::Arc};
 use bytes::Bytes;
 use prost::Message;
 use quorate_core::{
+    checker::CheckError,
     entry::OpKind,
     hash::Hash,
     name::{ClusterOrigin, LedgerName},
@@ -20,7 +21,7 @@ use quorate_core::{
     tree::Frontier,
 };
 use quorate_ledger::{
-    replay::{History, Replay, ReplayError, StatePart, StoredBlock},
+    replay::{History, Replay, ReplayFault, StatePart, StoredBlock},
     state_tree::StateTrees,
     system::{COSIGNERS_KEY, CosignerSet, Lineage, SETTINGS_KEY, SettingsRecord},
     view::{ClusterState, KnownRequest, LedgerHead, LedgerId, Settings},
@@ -271,10 +272,8 @@ impl Importer {
         note_missing(&mut self.missing, &head, &block);
         let written = Written { database: &self.view.database, rows: &open.rows, head: &head };
         let effects = open.replay.push(&written, block).map_err(|error| match error {
-            ReplayError::History(fault) => fault.into(),
-            error @ ReplayError::Contradiction { .. } => {
-                ImportError::History { ledger: name.clone(), problem: error.to_string() }
-            }
+            CheckError::State(ReplayFault::History(fault)) => fault.into(),
+            error => ImportError::History { ledger: name.clone(), problem: error.to_string() },
         })?;
         self.usage.count(&effects);
         Ok(open.rows.write(effects)?)
@@ -381,7 +380,8 @@ fn note_missing(
     block: &StoredBlock,
 ) {
     for (index, transaction) in (head.frontier.size().get()..).zip(&block.transactions) {
-        for (operation, content) in transaction.operations.iter().zip(&transaction.record.contents) {
+        for (operation, content) in transaction.checked.operations().iter().zip(&transaction.record.contents)
+        {
             match (operation.kind, content, operation.prev_index) {
                 (OpKind::Put, None, _) => {
                     missing.insert((head.id, LogIndex::new(index), operation.key.clone()));

@@ -210,6 +210,17 @@ fn operations_that_do_not_continue_their_keys_are_found() {
 }
 
 #[test]
+fn an_erase_of_a_write_in_its_own_block_must_name_that_write() {
+    let mut ledger = Ledger::new(1);
+    let puts = ["1", "2", "3"].map(|value| vec![put("k", value)]);
+    ledger.next_block(&[puts.as_slice(), &[vec![Op::Erase("k".into(), 1)]]].concat());
+    let mut all = leaves(&ledger);
+    AuditFile::new().open().take(all.clone(), true).unwrap();
+    edit(&mut all, 4, |_, ops| ops[0].prev_index = Some(LogIndex::new(2)));
+    assert!(finding(all).what.contains("it erases revision 1 at 2"));
+}
+
+#[test]
 fn times_and_requests_out_of_order_are_found() {
     found(vec![
         (4, "is not that of its block", tx(4, |leaf, _| leaf.time = Micros::new(1_002_000_001))),

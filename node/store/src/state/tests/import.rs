@@ -7,7 +7,8 @@ use bytes::Bytes;
 use prost::Message;
 use quorate_core::{
     block::BlockKey,
-    entry::{Leaf, Operation},
+    checker::Transaction,
+    entry::Leaf,
     hash::Hash,
     key::CosignerKey,
     name::{ClusterId, ClusterOrigin, LedgerName},
@@ -98,8 +99,7 @@ fn blocks(ledger: &LedgerView) -> Vec<StoredBlock> {
                 };
                 let operations: Vec<Bytes> = record.operations.iter().cloned().map(Into::into).collect();
                 transactions.push(StoredTransaction {
-                    leaf,
-                    operations: operations.iter().map(|bytes| Operation::decode(bytes).unwrap()).collect(),
+                    checked: Transaction::open(leaf, &operations).unwrap(),
                     record: TransactionRecord {
                         leaf: record.leaf,
                         operations,
@@ -221,8 +221,8 @@ fn what_does_not_follow_leaves_no_store() {
     let path = dir.path().join("imported");
     type Lie = (&'static str, fn(&mut Vec<StoredBlock>));
     let lies: [Lie; 3] = [
-        ("another commit leaf", |blocks| blocks[1].commit.state_root = Hash::ZERO),
-        ("previous index", |blocks| drop(blocks.remove(1))),
+        ("state root", |blocks| blocks[1].commit.state_root = Hash::ZERO),
+        ("first_index", |blocks| drop(blocks.remove(1))),
         ("is missing, and no operation erased it", |blocks| {
             blocks[1].transactions[0].record.contents[0] = None;
         }),
