@@ -2,48 +2,79 @@
 //!
 //! Contract: what this project writes is UTF-8 with line feeds, one at the end, and no line ends with a space. So
 //! [`restore`] gets back exactly the bytes that were written, and signatures over them hold, after editors, mail
-//! programs and git have changed what they usually change.
+//! programs and git have changed what they usually change. Text is UTF-8, unless a byte order mark says that it is UTF-16:
+//! no encoding is guessed.
 
 use std::borrow::Cow;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use encoding_rs::Encoding;
 
 /// Why a file is not text.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "line {line} holds the byte 0x{byte:02x}, which is not UTF-8: save the file as UTF-8, or copy it again"
-)]
+#[error("line {line} {problem}: save the file as UTF-8, or copy it again")]
 pub struct NotUtf8 {
-    /// Which line, from 1.
-    pub line: usize,
-    /// The first byte that does not belong there.
-    pub byte: u8,
+    line: usize,
+    problem: &'static str,
 }
 
-/// The text of a file that people may have saved.
-///
-/// # Errors
-/// [`NotUtf8`], for a file in an old encoding or one that is not text at all.
+impl NotUtf8 {
+    /// The error for an invalid sequence that follows these bytes.
+    pub fn after(valid: &[u8]) -> Self {
+        let line = valid.split(|byte| *byte == b'\n').count();
+        Self { line, problem: "is in another encoding, or is damaged" }
+    }
+}
+
+/// The text of a file that people may have saved, with its [lines restored](restore_lines).
 pub fn read(file: &[u8]) -> Result<String, NotUtf8> {
-    String::from_utf8(restore(file)).map_err(|error| {
-        let (good, bad) = error.as_bytes().split_at(error.utf8_error().valid_up_to());
-        let line = good.iter().filter(|byte| **byte == b'\n').count().saturating_add(1);
-        NotUtf8 { line, byte: bad.first().copied().unwrap_or_default() }
-    })
+    let (text, is_malformed) = decode(file);
+    let error_at = |character| NotUtf8::after(text.split(character).next().unwrap_or_default().as_bytes());
+    if is_malformed {
+        return Err(error_at(char::REPLACEMENT_CHARACTER));
+    }
+    if text.contains('\0') {
+        let problem = "holds a zero byte, as binary data and UTF-16 without a byte order mark do";
+        return Err(NotUtf8 { problem, ..error_at('\0') });
+    }
+    String::from_utf8(restore_lines(text.as_bytes())).map_err(|_| NotUtf8::after(&[]))
 }
 
-/// The bytes that were written, from those that were saved: UTF-16 and byte order marks, other line ends, spaces at
-/// the end of lines, blank lines at the end, and a last line without its end are undone. Everything else stays.
-#[must_use]
+/// Like [`read`], for the formats that allow any octets in names and comments, such as policies and PEM. Only a file with a
+/// byte order mark is decoded, and the format's parser refuses what does not belong.
 pub fn restore(file: &[u8]) -> Vec<u8> {
-    let file = match file {
-        // These files begin with an ASCII character, so that a zero beside it tells UTF-16 even without a mark.
-        [0xff, 0xfe, ..] | [1..=0xff, 0, ..] => Cow::Owned(from_utf16(file, u16::from_le_bytes)),
-        [0xfe, 0xff, ..] | [0, 1..=0xff, ..] => Cow::Owned(from_utf16(file, u16::from_be_bytes)),
-        _ => Cow::Borrowed(file),
+    match Encoding::for_bom(file) {
+        Some(_) => restore_lines(decode(file).0.as_bytes()),
+        None => restore_lines(file),
+    }
+}
+
+/// The text, and whether any sequence was malformed and has become U+FFFD.
+#[cfg(not(target_arch = "wasm32"))]
+fn decode(file: &[u8]) -> (Cow<'_, str>, bool) {
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(file);
+    (text, is_malformed)
+}
+
+#[cfg(target_arch = "wasm32")]
+use decode_without_tables as decode;
+
+/// The same for browsers. Any decoder of `encoding_rs` links the tables of all its encodings, which every visitor would load.
+#[cfg(any(test, target_arch = "wasm32"))]
+fn decode_without_tables(file: &[u8]) -> (Cow<'_, str>, bool) {
+    let text = match file {
+        [0xff, 0xfe, rest @ ..] => String::from_utf16le_lossy(rest).into(),
+        [0xfe, 0xff, rest @ ..] => String::from_utf16be_lossy(rest).into(),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8_lossy(rest),
     };
-    let text = file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&file);
+    let is_malformed = text.contains(char::REPLACEMENT_CHARACTER);
+    (text, is_malformed)
+}
+
+/// Undoes other line ends, spaces at the end of lines, blank lines at the end, and a last line without its end. Everything else
+/// stays. Stored documents pass through here, so the result must never change.
+pub fn restore_lines(text: &[u8]) -> Vec<u8> {
     let mut restored = Vec::with_capacity(text.len().saturating_add(1));
     for line in text.split(|byte| *byte == b'\n') {
         // What is left of carriage returns stood alone, as the end of a line.
@@ -57,13 +88,6 @@ pub fn restore(file: &[u8]) -> Vec<u8> {
         restored.push(b'\n');
     }
     restored
-}
-
-/// What is malformed becomes U+FFFD, so that whoever reads the text refuses the line that it is on.
-fn from_utf16(file: &[u8], unit: fn([u8; 2]) -> u16) -> Vec<u8> {
-    let (units, _) = file.as_chunks::<2>();
-    let characters = char::decode_utf16(units.iter().copied().map(unit));
-    characters.map(|read| read.unwrap_or(char::REPLACEMENT_CHARACTER)).collect::<String>().into_bytes()
 }
 
 /// Reads a decimal `u64` without sign, leading zeros or anything around it.
@@ -111,10 +135,10 @@ mod tests {
             marked.clone().into_bytes(),
             utf16(&marked, u16::to_le_bytes),
             utf16(&marked, u16::to_be_bytes),
-            utf16(WRITTEN, u16::to_le_bytes),
-            utf16(WRITTEN, u16::to_be_bytes),
         ] {
             assert_eq!(read(&file).as_deref(), Ok(WRITTEN), "{:?}", String::from_utf8_lossy(&file));
+            assert_eq!(restore(&file), WRITTEN.as_bytes());
+            assert_eq!(decode_without_tables(&file), decode(&file));
         }
         assert!(restore(b"").is_empty() && restore(b"\xef\xbb\xbf\r\n").is_empty());
         assert_eq!(restore(b" a  b\xff"), b" a  b\xff\n", "nothing else is changed");
@@ -122,11 +146,19 @@ mod tests {
 
     #[test]
     fn another_encoding_is_named_with_its_line() {
-        let error = read(b"one\r\n\x97 two\r\n").unwrap_err();
-        assert_eq!(error, NotUtf8 { line: 2, byte: 0x97 });
-        assert!(error.to_string().contains("save the file as UTF-8"), "{error}");
-        let cut = utf16("a\nb", u16::to_le_bytes);
-        assert_eq!(read(&cut[..5]).as_deref(), Ok("a\n"));
+        let marked = utf16("\u{feff}a\nb", u16::to_le_bytes);
+        for (file, expected) in [
+            (&b"one\r\n\x97 two\r\n"[..], "line 2 is in another encoding"),
+            (&marked[..7], "line 2 is in another encoding, or is damaged"),
+            (
+                &marked[2..],
+                "line 1 holds a zero byte, as binary data and UTF-16 without a byte order mark do",
+            ),
+        ] {
+            let error = read(file).unwrap_err().to_string();
+            assert!(error.contains(expected) && error.contains("save the file as UTF-8"), "{error}");
+            assert_eq!(decode_without_tables(file), decode(file));
+        }
     }
 
     #[test]

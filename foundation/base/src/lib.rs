@@ -3,4 +3,5 @@
 pub mod files;
 pub mod http;
 pub mod service;
+pub mod text;
 pub mod time;

@@ -44,7 +44,7 @@ pub struct Options {
     pub pad: Option<usize>,
     /// What happens when a key already has a value.
     pub write: WriteMode,
-    /// The encoding of the file. By default, UTF-8 and UTF-16 are detected.
+    /// The encoding of the file. The default is UTF-8, and a byte order mark overrides both.
     pub encoding: Option<&'static Encoding>,
 }
 

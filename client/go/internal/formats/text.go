@@ -13,12 +13,10 @@ import (
 // at the end of a line, and missing or additional final newlines.
 func RestoreText(file []byte) string {
 	text := string(file)
-	// These files begin with an ASCII character, so a zero beside it identifies UTF-16 even without a byte order mark.
 	switch {
-	case len(file) < 2:
-	case text[:2] == "\xff\xfe" || (file[0] != 0 && file[1] == 0):
+	case strings.HasPrefix(text, "\xff\xfe"):
 		text = fromUTF16(file, binary.LittleEndian)
-	case text[:2] == "\xfe\xff" || (file[0] == 0 && file[1] != 0):
+	case strings.HasPrefix(text, "\xfe\xff"):
 		text = fromUTF16(file, binary.BigEndian)
 	}
 	const space = " \t\r\n\f"

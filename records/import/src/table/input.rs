@@ -10,7 +10,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
+use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
 use flate2::read::MultiGzDecoder;
 use quorate_client::files::FileError;
 use sha2::{Digest as _, Sha256};
@@ -95,13 +95,14 @@ impl Input {
         if head.starts_with(&[0x1f, 0x8b]) {
             (head, stream) = peek(Box::new(MultiGzDecoder::new(stream)), &name)?;
         }
+        refuse_binary(&name, &head, encoding)?;
         let spool = Spool {
             copy: tempfile::tempfile().map_err(|error| read_failed(io::Error::other(no_space(&error))))?,
             length: 0,
             lines: 0,
             rest: Some(BufReader::with_capacity(PIECE, stream)),
             // A byte order mark overrides this.
-            decoder: encoding.unwrap_or(guess(&name, &head)?).new_decoder(),
+            decoder: encoding.unwrap_or(UTF_8).new_decoder(),
             failure: None,
         };
         Ok(Self { name, bytes, max_value, received, spool: Mutex::new(spool) })
@@ -189,7 +190,8 @@ fn peek(mut stream: Stream, name: &str) -> Result<(Vec<u8>, Stream), Error> {
     Ok((head.clone(), Box::new(Cursor::new(head).chain(stream))))
 }
 
-fn guess(name: &str, head: &[u8]) -> Result<&'static Encoding, Error> {
+/// Names what a file is, if it would otherwise be read as meaningless text.
+fn refuse_binary(name: &str, head: &[u8], encoding: Option<&Encoding>) -> Result<(), Error> {
     match head {
         [0x1f, 0x8b, ..] | [0x28, 0xb5, 0x2f, 0xfd] | [0xfd, b'7', b'z', b'X'] => Err(Error::rejected(
             format!("{name} is compressed with zstd or xz, or twice"),
@@ -199,9 +201,11 @@ fn guess(name: &str, head: &[u8]) -> Result<&'static Encoding, Error> {
             format!("{name} is a spreadsheet or a ZIP archive"),
             "save it as CSV, or unpack it",
         )),
-        [1..=0xff, 0, ..] => Ok(UTF_16LE),
-        [0, 1..=0xff, ..] => Ok(UTF_16BE),
-        _ => Ok(UTF_8),
+        [0, ..] | [_, 0, ..] if encoding.is_none() => Err(Error::rejected(
+            format!("{name} is binary data, or UTF-16 without a byte order mark"),
+            "name the encoding, such as --encoding utf-16le",
+        )),
+        _ => Ok(()),
     }
 }
 

@@ -101,7 +101,8 @@ fn one_table_is_the_same_however_it_was_saved() {
     ] {
         let text = text.replace("CELL", r#""é, ""x""""#);
         assert_eq!(read(&case, text.as_bytes()), expected, "{text}");
-        let wide: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let marked = format!("\u{feff}{}", text.trim_start_matches('\u{feff}'));
+        let wide: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
         assert_eq!(read(&case, &wide), expected, "UTF-16 of {text}");
         let members = [gzip(&wide[..9]), gzip(&wide[9..])].concat();
         assert_eq!(read(&case, &members), expected, "gzip of {text}");
@@ -160,6 +161,7 @@ fn a_fault_is_named_with_its_line() {
         (csv(), b"id,a\n,x\n", "line 2: the key is empty"),
         (csv(), b"id,a\n_import/x,x\n", "line 2: the key begins with _import/"),
         (csv(), b"id,a\n1,\xe9\n", "line 2: this is not text in UTF-8"),
+        (csv(), b"i\0d\0\n\0", "UTF-16 without a byte order mark"),
         (csv(), b"id,a,a\n", "two columns named a"),
         (csv(), b"a;b\n1;2\n", "seem to be: a, b"),
         (csv(), b"event,column\n1,name\n2,id\n3,age\n", "seem to be: event, column"),

@@ -7,14 +7,13 @@
 use std::io::BufRead as _;
 
 use bytes::{Buf as _, Bytes};
+use encoding_rs::{Encoding, UTF_8};
 
 /// The size of the largest event from a pipe, a file or OTLP, which is the default limit of a cluster for a value.
 pub const MAX_EVENT_BYTES: usize = 4 << 20;
 
 /// The first bytes of files that would otherwise be stored as meaningless pieces.
-const SIGNATURES: [(&[u8], &str); 6] = [
-    (b"\xff\xfe", "encoded in UTF-16"),
-    (b"\xfe\xff", "encoded in UTF-16"),
+const SIGNATURES: [(&[u8], &str); 4] = [
     (b"\x1f\x8b", "compressed with gzip"),
     (b"\x28\xb5\x2f\xfd", "compressed with zstd"),
     (b"\xfd7zXZ\0", "compressed with xz"),
@@ -98,8 +97,11 @@ impl Lines {
             if let Some((_, what)) = SIGNATURES.iter().find(|(signature, _)| event.starts_with(signature)) {
                 return Err(LineError::Encoding(what));
             }
-            if event.starts_with("\u{feff}".as_bytes()) {
-                event.advance(3);
+            // An event is the bytes of its line, and a stored position counts the bytes of the file, so nothing is converted.
+            match Encoding::for_bom(&event) {
+                Some((encoding, length)) if encoding == UTF_8 => event.advance(length),
+                Some(_) => return Err(LineError::Encoding("encoded in UTF-16")),
+                None => {}
             }
         }
         let is_cut = !event.ends_with(b"\n");

@@ -3,7 +3,6 @@
 use std::io::{self, BufRead, BufReader, Chain, Cursor, Read};
 
 use csv_core::ReadRecordResult;
-use encoding_rs::{Decoder, Encoding, UTF_8};
 
 /// The longest row, in bytes: the largest value with every byte escaped, and room for the other columns.
 pub const MAX_ROW: usize = 66 << 20;
@@ -32,41 +31,12 @@ pub enum TextError {
 ///
 /// # Errors
 /// If the beginning of the file cannot be read.
-pub fn decode<'a>(mut file: impl Read + 'a) -> io::Result<Box<dyn BufRead + 'a>> {
+pub fn decode<'a>(file: impl Read + 'a) -> io::Result<Box<dyn BufRead + 'a>> {
+    let mut text = quorate_base::text::decode(file);
+    // Callers tell the format from the first buffer, which must not end with the bytes that were examined for a mark.
     let mut start = Vec::new();
-    file.by_ref().take(3).read_to_end(&mut start)?;
-    let (encoding, mark) = Encoding::for_bom(&start).unwrap_or((UTF_8, 0));
-    let input = BufReader::with_capacity(BUFFER, Cursor::new(start.split_off(mark)).chain(file));
-    if encoding == UTF_8 {
-        return Ok(Box::new(input));
-    }
-    let decoder = Some(encoding.new_decoder_without_bom_handling());
-    Ok(Box::new(BufReader::with_capacity(BUFFER, Transcoded { input, decoder })))
-}
-
-/// Only a [`BufReader`] reads from this, so there is always room for a whole character.
-struct Transcoded<R> {
-    input: R,
-    /// `None` at the end of the input.
-    decoder: Option<Decoder>,
-}
-
-impl<R: BufRead> Read for Transcoded<R> {
-    fn read(&mut self, output: &mut [u8]) -> io::Result<usize> {
-        while let Some(decoder) = &mut self.decoder {
-            let input = self.input.fill_buf()?;
-            let is_end = input.is_empty();
-            let (_, read, written, _) = decoder.decode_to_utf8(input, output, is_end);
-            self.input.consume(read);
-            if is_end {
-                self.decoder = None;
-            }
-            if written > 0 {
-                return Ok(written);
-            }
-        }
-        Ok(0)
-    }
+    text.by_ref().take(BUFFER as u64).read_to_end(&mut start)?;
+    Ok(Box::new(BufReader::with_capacity(BUFFER, Cursor::new(start).chain(text))))
 }
 
 /// Reads the lines that are not blank.

@@ -5,6 +5,7 @@
 
 use std::io::{self, BufRead as _, Read};
 
+use quorate_base::text::{Decoded, decode};
 use serde_json::value::RawValue;
 
 const MAX_RECORD_MIB: usize = 16;
@@ -17,7 +18,7 @@ pub(crate) type Value<'a> = (usize, Result<&'a str, String>);
 /// A window over the input that holds at least one whole record.
 pub(crate) struct Values<R> {
     /// `None` once the window reaches the end of the input.
-    rest: Option<R>,
+    rest: Option<Decoded<R>>,
     window: Vec<u8>,
     start: usize,
     line: usize,
@@ -27,8 +28,14 @@ pub(crate) struct Values<R> {
 
 impl<R: Read> Values<R> {
     pub(crate) fn new(input: R) -> io::Result<Self> {
-        let mut values =
-            Self { rest: Some(input), window: Vec::new(), start: 0, line: 1, column: 0, is_in_array: false };
+        let mut values = Self {
+            rest: Some(decode(input)),
+            window: Vec::new(),
+            start: 0,
+            line: 1,
+            column: 0,
+            is_in_array: false,
+        };
         let problem = match values.unread()? {
             [b'P', b'K', 3, 4, ..] => {
                 "a zip archive cannot be read from a pipe or another archive; save it as a file"
@@ -36,12 +43,8 @@ impl<R: Read> Values<R> {
             [0x1f, 0x8b, ..] | [0x28, 0xb5, 0x2f, 0xfd, ..] | [0xfd, b'7', b'z', ..] => {
                 "it is compressed; unpack it"
             }
-            [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [1..=0xff, 0, ..] | [0, 1..=0xff, ..] => {
-                if values.rest.is_none() {
-                    values.window = quorate_core::text::restore(&values.window);
-                    return Ok(values);
-                }
-                "it is too large for UTF-16; convert it with `iconv -f utf-16 -t utf-8`"
+            [0, ..] | [_, 0, ..] => {
+                "it is binary data, or UTF-16 without a byte order mark; save it as UTF-8"
             }
             text if text.trim_ascii().is_empty() => "it is empty",
             _ => return Ok(values),

@@ -133,7 +133,8 @@ impl Bundle {
     /// The responses of GitHub's and npm's APIs, PEP 740 files and envelopes with a `cert` are converted to bundles.
     pub fn parse_all(file: &[u8]) -> Result<Vec<Self>, Error> {
         let mut bundles = Vec::new();
-        for value in json::split(WHAT, &quorate_core::text::restore(file))? {
+        let text = quorate_core::text::read(file).map_err(|error| Error::invalid(WHAT, error))?;
+        for value in json::split(WHAT, text.as_bytes())? {
             bundles.extend(published::bundles(value)?.unwrap_or_else(|| vec![value.to_vec()]));
         }
         bundles.iter().map(|text| Self::parse(text)).collect()

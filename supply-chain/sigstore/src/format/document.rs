@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use quorate_client::Bytes;
-use quorate_core::text::restore;
+use quorate_core::text;
 use quorate_verdict::{Sbom, SbomError, allowance};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -43,8 +43,9 @@ impl Document {
     ///
     /// The responses of GitHub's and npm's APIs, PEP 740 files and envelopes with a `cert` are converted to bundles.
     pub fn parse_all(file: Vec<u8>) -> Result<Vec<Self>, Error> {
-        let (text, mut documents) = (restore(&file), Vec::new());
-        let values = json::split(WHAT, &text)?;
+        let text = text::read(&file).map_err(|error| Error::invalid(WHAT, error))?;
+        let mut documents = Vec::new();
+        let values = json::split(WHAT, text.as_bytes())?;
         let is_single = values.len() == 1;
         for value in values {
             match published::bundles(value)? {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorate_client::{Hash, Micros};
 use quorate_core::hash::sha256;
-use quorate_core::text::restore;
+use quorate_core::text;
 use quorate_signature::PublicKey;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
@@ -90,7 +90,8 @@ struct Time(Micros);
 impl TrustedRoot {
     /// Parses a file that holds one root, or several as JSON Lines, as `gh attestation trusted-root` prints them.
     pub fn parse_all(file: &[u8]) -> Result<Vec<Self>, Error> {
-        json::split(WHAT, &restore(file))?.into_iter().map(Self::parse).collect()
+        let text = text::read(file).map_err(|error| Error::invalid(WHAT, error))?;
+        json::split(WHAT, text.as_bytes())?.into_iter().map(Self::parse).collect()
     }
 
     /// Parses one root.

@@ -1,4 +1,7 @@
 //! The copies of a whole document that a parser makes: to undo how it was saved, and to decode a payload.
+//!
+//! A stored document keeps the bytes that its author saved, and a verdict must not depend on the release that reads it. So this
+//! reader, unlike [`text::read`], accepts UTF-16 that is malformed or has no byte order mark, as earlier releases did.
 
 use std::borrow::Cow;
 
@@ -12,18 +15,18 @@ use super::limit::Limit;
 
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
-/// Like [`text::restore`], without a copy if the file lacks only its last line end.
+/// The document in UTF-8 with [restored lines](text::restore_lines), without a copy if the file lacks only its last line end.
 pub fn restore(file: &[u8]) -> Result<Cow<'_, [u8]>, Limit> {
     if let Some(unchanged) = as_written(file) {
         return Ok(unchanged.into());
     }
     let reserved = reserve_copy(file)?;
-    let restored = text::restore(file);
+    let restored = copy(file);
     release(reserved.saturating_sub(restored.capacity()));
     Ok(restored.into())
 }
 
-/// Like [`text::read`], without a copy if it would be parsed in the same way.
+/// Like [`restore`], as text, and without a copy if it would be parsed in the same way.
 pub(crate) fn read_text<E: From<Limit> + From<NotUtf8>>(file: &[u8]) -> Result<Cow<'_, str>, E> {
     // JSON ignores all whitespace that would be removed, except a form feed.
     let unmarked = file.strip_prefix(BYTE_ORDER_MARK).unwrap_or(file);
@@ -34,8 +37,28 @@ pub(crate) fn read_text<E: From<Limit> + From<NotUtf8>>(file: &[u8]) -> Result<C
     }
     keep(|| {
         reserve_copy(file)?;
-        Ok(Cow::Owned(text::read(file)?))
+        let text = String::from_utf8(copy(file));
+        Ok(text
+            .map_err(|error| NotUtf8::after(&error.as_bytes()[..error.utf8_error().valid_up_to()]))?
+            .into())
     })
+}
+
+fn copy(file: &[u8]) -> Vec<u8> {
+    let file = match file {
+        // Documents begin with an ASCII character, so a zero beside it identifies UTF-16 even without a mark.
+        [0xff, 0xfe, ..] | [1..=0xff, 0, ..] => Cow::Owned(from_utf16(file, u16::from_le_bytes)),
+        [0xfe, 0xff, ..] | [0, 1..=0xff, ..] => Cow::Owned(from_utf16(file, u16::from_be_bytes)),
+        _ => Cow::Borrowed(file),
+    };
+    text::restore_lines(file.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&file))
+}
+
+/// What is malformed becomes U+FFFD, and an odd byte at the end is ignored.
+fn from_utf16(file: &[u8], unit: fn([u8; 2]) -> u16) -> Vec<u8> {
+    let (units, _) = file.as_chunks::<2>();
+    let characters = char::decode_utf16(units.iter().copied().map(unit));
+    characters.map(|read| read.unwrap_or(char::REPLACEMENT_CHARACTER)).collect::<String>().into_bytes()
 }
 
 fn as_written(file: &[u8]) -> Option<&[u8]> {
@@ -98,8 +121,26 @@ mod tests {
             ("a\0b\0", true),
         ] {
             let restored = restore(file.as_bytes()).unwrap();
-            assert_eq!(restored.trim_ascii_end(), text::restore(file.as_bytes()).trim_ascii_end());
+            assert_eq!(restored.trim_ascii_end(), copy(file.as_bytes()).trim_ascii_end());
             assert_eq!(matches!(restored, Cow::Owned(_)), is_copied, "{file:?}");
+        }
+    }
+
+    #[test]
+    fn a_stored_document_needs_no_byte_order_mark_and_may_be_malformed() {
+        for (file, expected) in [
+            (&b"{\0}\0\r\0\n\0"[..], "{}\n"),
+            (b"\0{\0}", "{}\n"),
+            (b"\xff\xfe{\0\0\xd8}\0", "{\u{fffd}}\n"),
+            (b"\xff\xfe{\0}\0\n", "{}\n"),
+            (b"ab\0 \r\n", "ab\0\n"),
+        ] {
+            assert_eq!(
+                read_text::<Box<dyn std::error::Error>>(file).unwrap().trim_end(),
+                expected.trim_end()
+            );
+            assert_eq!(restore(file).unwrap().trim_ascii_end(), expected.trim_end().as_bytes());
+            assert!(text::read(file).is_err(), "a new file is refused");
         }
     }
 

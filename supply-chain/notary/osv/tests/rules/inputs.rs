@@ -59,7 +59,7 @@ async fn every_form_of_input_gives_the_same_records() {
         it.write("lines", format!("{a}\n\n{b}\r\n{c}")),
         it.write("pretty", &pretty),
         it.write("little", pretty.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()),
-        it.write("big", pretty.encode_utf16().skip(1).flat_map(u16::to_be_bytes).collect::<Vec<_>>()),
+        it.write("big", pretty.encode_utf16().flat_map(u16::to_be_bytes).collect::<Vec<_>>()),
         it.write("response", json!({"vulns": records()}).to_string()),
     ] {
         let report = it.import_path(path.clone(), &Selection::default()).await;
@@ -94,6 +94,7 @@ async fn a_bad_record_is_reported_and_does_not_stop_the_rest() {
         (whole[..whole.len() - 30].to_vec(), "", "damaged"),
         (zip(&[("a.yaml", "id: MAL-1")], Compression::fast()), "", "contains no file"),
         (b"<html>Not found</html>".to_vec(), "", "not valid JSON"),
+        (a.encode_utf16().flat_map(u16::to_be_bytes).collect(), "", "UTF-16 without a byte order mark"),
         (Vec::new(), "", "empty"),
     ] {
         let report = it.import_path(it.write("feed", input), &Selection::default()).await;
