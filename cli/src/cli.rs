@@ -122,17 +122,17 @@ fn check_output_format(
     root: &clap::Command,
     matches: &ArgMatches,
 ) -> Result<(), clap::Error> {
-    let (command, path) = selected(root, matches);
-    let supported = OutputFormat::supported_by(command);
+    let path = selected(root, matches).1.join(" ");
+    let supported = OutputFormat::supported_by(&path);
     let name = format.name();
     if supported.contains(&name) {
         return Ok(());
     }
-    let others = root.get_subcommands().filter(|it| OutputFormat::supported_by(it).contains(&name));
+    let others =
+        root.get_subcommands().filter(|it| OutputFormat::supported_by(it.get_name()).contains(&name));
     let message = format!(
-        "`quorate {}` does not support --output {name}, so nothing was done\n\n  tip: set --output (or QUORATE_OUTPUT) to one of {}; \
+        "`quorate {path}` does not support --output {name}, so nothing was done\n\n  tip: set --output (or QUORATE_OUTPUT) to one of {}; \
          these commands support {name}: {}\n",
-        path.join(" "),
         supported.join(", "),
         others.map(clap::Command::get_name).collect::<Vec<_>>().join(", ")
     );

@@ -92,36 +92,6 @@ pub fn hash_preconditions<'a>(preconditions: impl IntoIterator<Item = &'a Precon
     sha256(&[&bytes])
 }
 
-/// A [`Precondition`] without its key. Only [`preconditions_digest`] uses it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Condition {
-    /// [`Precondition::Exists`].
-    MustExist,
-    /// [`Precondition::Absent`].
-    MustNotExist,
-    /// [`Precondition::at_revision`].
-    RevisionEquals(u64),
-    /// [`Precondition::NotModifiedAfter`].
-    NotModifiedAfter(u64),
-}
-
-/// Like [`hash_preconditions`], for pairs of a key and a condition.
-#[deprecated = "use `hash_preconditions`"]
-#[must_use]
-pub fn preconditions_digest<'a>(preconditions: impl IntoIterator<Item = (&'a [u8], Condition)>) -> Hash {
-    let convert = |(key, condition): (&[u8], Condition)| {
-        let key = key.to_vec().into();
-        match condition {
-            Condition::MustExist => Precondition::Exists(key),
-            Condition::MustNotExist => Precondition::Absent(key),
-            Condition::RevisionEquals(revision) => Precondition::at_revision(key, revision),
-            Condition::NotModifiedAfter(index) => Precondition::NotModifiedAfter(key, LogIndex::new(index)),
-        }
-    };
-    hash_preconditions(&preconditions.into_iter().map(convert).collect::<Vec<_>>())
-}
-
 /// The digest of the parts of a request that its transaction does not show.
 ///
 /// ```text
@@ -463,15 +433,6 @@ mod tests {
             Precondition::at_revision("k", 6),
             Precondition::NotModifiedAfter("k".into(), LogIndex::new(7)),
         ];
-        let pairs = [
-            Condition::MustExist,
-            Condition::MustNotExist,
-            Condition::RevisionEquals(6),
-            Condition::NotModifiedAfter(7),
-        ];
-        #[expect(deprecated, reason = "the released function must give the same digest")]
-        let released = preconditions_digest(pairs.map(|condition| (&b"k"[..], condition)));
-        assert_eq!(released, hash_preconditions(&conditions));
         let statement = Statement {
             origin: Origin::parse("test.example/a/07070707/builds").unwrap(),
             author: "ci",

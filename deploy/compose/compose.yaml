@@ -120,7 +120,7 @@ services:
     depends_on:
       init:
         condition: service_completed_successfully
-    command: backup create --follow --to /var/lib/quorate/backup --listen 0.0.0.0:7470 ${BACKUP_RECIPIENT:+--recipient=$BACKUP_RECIPIENT}
+    command: backup create --follow --out /var/lib/quorate/backup --listen 0.0.0.0:7470 ${BACKUP_RECIPIENT:+--recipient=$BACKUP_RECIPIENT}
     environment: *client-settings
     ports: ["127.0.0.1:7470:7470"]
     healthcheck:

@@ -10,7 +10,7 @@ use std::{
 };
 
 use quorate_core::position::{Micros, NodeId};
-pub use quorate_net::tls::CertificateEnds;
+use quorate_net::tls::CertificateEnds;
 
 use crate::{clock::Clock, sync::lock};
 

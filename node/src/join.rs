@@ -15,6 +15,10 @@ use std::{
 
 use prost::Message;
 use quorate_base::files::{Draft, Readers};
+use quorate_config::provision::{
+    CLUSTER_FILE, CONFIG_FILE, COSIGNER_PUBLIC_FILE, LOG_SECRET_FILE, NodeSecrets, ProvisionError,
+    config_text, random, read_seed, seed_text, write_seed,
+};
 use quorate_core::{
     block::BlockKey,
     key::{CosignerKey, KeyError, SignatureType, VerifierKey},
@@ -35,10 +39,6 @@ use crate::{
     },
     lifecycle::{RunError, prepare_directory},
     peer::Peers,
-    setup::provision::{
-        CLUSTER_FILE, CONFIG_FILE, COSIGNER_PUBLIC_FILE, LOG_SECRET_FILE, NodeSecrets, ProvisionError,
-        config_text, random, read_seed, seed_text, write_seed,
-    },
     tls::{Credentials, PeerIdentity, PeerSecurity, PeerTls, Roots, TlsError, files},
 };
 

@@ -3,17 +3,17 @@
 //! The modules, from the bottom up (ARCHITECTURE.md follows a write and a read through them):
 //!
 //! * [`context`]: resources shared by all parts of a node
-//! * [`host`]: threads and the network, or a simulator in their place
-//! * [`config`]: the configuration and the cluster file; [`setup`]: creates a cluster's files
-//! * [`store`]: the Raft log in append-only files, and the resulting state in RocksDB
+//! * [`quorate_runtime::host`]: threads and the network, or a simulator in their place
+//! * [`quorate_config`]: the configuration and the cluster file; [`setup`]: creates a cluster's files
+//! * [`quorate_store`]: the Raft log in append-only files, and the resulting state in RocksDB
 //! * [`consensus`]: agrees on the order of blocks; the only module that uses openraft
 //! * [`blocks`]: signed, chained blocks; [`sequencer`]: batches requests into blocks on the leader
 //! * [`state_machine`]: applies committed blocks, using the pure `quorate-ledger`
 //! * [`signer`]: cosigns locally computed roots, and collects the cosignatures of the other nodes
-//! * [`agent`]: uses a cosigner key held by another process
+//! * [`quorate_net::agent`]: uses a cosigner key held by another process
 //! * [`witness`]: requests cosignatures from external witnesses
 //! * [`membership`]: tracks and changes the cluster's members
-//! * [`tls`], [`peer`], [`http`], [`api`]: authenticate connections and serve peers and clients
+//! * [`quorate_net::tls`], [`peer`], [`quorate_net::http`], [`api`]: authenticate connections and serve peers and clients
 //! * [`audit_trail`]: records administrative actions and denied calls in the ledger `_audit`
 //! * [`oidc`]: verifies the tokens of identity providers
 //! * [`health`]: decides whether this node may serve and accept writes
@@ -50,14 +50,13 @@ pub mod signer;
 pub mod stages;
 pub mod state_machine;
 pub mod throttle;
-pub mod tls;
+mod tls;
 pub mod traces;
 pub mod witness;
 
-pub use quorate_config as config;
-pub use quorate_net::{agent, http};
+use quorate_config as config;
+use quorate_net::{agent, http};
 #[cfg(feature = "fuzzing")]
-pub use quorate_runtime::fuzz;
-use quorate_runtime::sync;
-pub use quorate_runtime::{clock, host, log_filter};
-pub use quorate_store as store;
+use quorate_runtime::fuzz;
+use quorate_runtime::{clock, host, sync};
+use quorate_store as store;

@@ -61,7 +61,7 @@ def test_keyless(work, log, cosign):
             --fulcio url={ca},{service} --oidc-provider url={issuer},{service} \
             --tsa url={tsa},{service} --tsa-config ANY
         {log.command} create --url {log.url} --out log --trusted-root root.json --signing-config config.json
-        {log.command} allow staff --identity '*@example.org' --issuer {issuer} --ca fulcio.pem
+        {log.command} allow staff --identity '*@example.org' --issuer {issuer} --ca-file fulcio.pem
         echo app >app; echo '{{"ok": true}}' >predicate.json
     """)
 

@@ -111,7 +111,7 @@ def test_signature_requirements_cover_the_whole_trail(tmp_path):
         trail(work, "rotate")
         work.sh(f"quorate append signed --api-key-file {signer}")
         assert "only signed writes" in work.sh("quorate append unsigned --cert a.crt --cert-key a.key", 1)
-        assert work.json(f"quorate hardening require-signatures {name} --off")["signed_ledgers"] == []
+        assert work.json(f"quorate hardening require-signatures {name} --undo")["signed_ledgers"] == []
         assert len(work.json(f"quorate hardening require-signatures {name}")["signed_ledgers"]) == 3
 
 

@@ -176,7 +176,7 @@ def query(work):
 def erase(work, user):
     select = f"""quorate sql "SELECT ledger, key, revision FROM events WHERE json -> 'body' ->> 'user' = '{user}'" """
     work.sh(f"{select} -o json > selected.json")
-    work.sh("quorate erase --from selected.json --i-understand audit --max 100000")
+    work.sh("quorate erase --file selected.json --i-understand audit --max 100000")
 
 
 def files_with(directory, text):

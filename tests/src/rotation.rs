@@ -65,7 +65,7 @@ pub async fn rotate(plan: Plan) -> Vec<String> {
         let full = sample(&cluster);
         run(format!("ledger freeze {name}"));
         if !plan.keep {
-            run(format!("ledger archive {name} --to {name}"));
+            run(format!("ledger archive {name} --out {name}"));
             run(format!("ledger drop {name} --archive {name} --i-understand {name}"));
             wait_until_freed(&cluster, rotation).await;
             assert_eq!(run(format!("get --ledger {name} {} --raw", key(0))), value(&name, 0, plan));

@@ -35,7 +35,7 @@ pub(crate) fn prepare_closed() -> Cluster {
 
 /// A running cluster that was restored from a backup of this one.
 pub(crate) fn restored(cluster: &Cluster) -> Cluster {
-    done(Shell::of(cluster).run(["backup", "create", "--to", "backup"]));
+    done(Shell::of(cluster).run(["backup", "create", "--out", "backup"]));
     let backup = cluster.path().join("backup");
     let mut restored = Cluster::made_by(3, |out| {
         let mut restore = Command::new(binary());
@@ -84,7 +84,7 @@ fn a_build_machine_notarizes_where_it_may_and_nowhere_else() {
     let first = Shell::of(&cluster);
     let operator = first.clone().operator();
     done(first.run(["ledger", "create", "builds"]));
-    let added = "access add ci --role notary --ledger builds --expires 90d --out ci.key";
+    let added = "access add ci --role notary --ledger builds --expires-in 90d --out ci.key";
     done(operator.run(added.split(' ')));
 
     // The build machine has the policies and the key, but not the first client's certificate.
@@ -186,7 +186,7 @@ async fn a_subscription_ends_when_its_key_does_and_a_restored_cluster_knows_no_o
     let mut cluster = closed();
     let operator = Shell::of(&cluster).operator();
     let (auditor, short) =
-        (add(&operator, "auditor", "reader", "*"), "access key auditor --expires 10s -o json");
+        (add(&operator, "auditor", "reader", "*"), "access key auditor --expires-in 10s -o json");
     done(operator.run(["put", "k", "v"]));
     let short = done(operator.run(short.split(' '))).document()["api_key"].as_str().unwrap().to_owned();
 
@@ -230,7 +230,7 @@ fn every_tool_needs_no_more_than_its_role() {
         ("auditor", &["audit --dir audit --once --all-ledgers", "status"][..]),
         (
             "reader",
-            &["get k", "scan", "history k", "watch --from 0 --limit 1", "backup create --to copy"][..],
+            &["get k", "scan", "history k", "watch --since 0 --limit 1", "backup create --out copy"][..],
         ),
         ("writer", &["put mine v", "bench put --clients 2 --duration 1s --warm-up 0s"][..]),
         (

@@ -189,7 +189,7 @@ fn a_stale_file_undoes_no_revocation_untrust_or_restore() {
     says(&admin, "apply deployment.toml --restore-revoked", 0, "stays untrusted");
     says(&admin, "apply --export", 0, "are untrusted");
 
-    ok(&admin, "backup create --to backup");
+    ok(&admin, "backup create --out backup");
     let restored = restore(&cluster, &[]);
     let admin = operator(&restored);
     let command = format!("apply {}", cluster.path().join("deployment.toml").display());

@@ -52,7 +52,7 @@ fn fails(command: &mut Command, code: i32) -> String {
 
 fn create(cluster: &Cluster, to: &Path) -> Command {
     let mut command = quorate(cluster, "trust of backups");
-    command.args(["backup", "create", "--to"]).arg(to);
+    command.args(["backup", "create", "--out"]).arg(to);
     command
 }
 
@@ -152,8 +152,7 @@ async fn grow(old: &Cluster, client: &Client, backup: &Path) -> (u64, u64) {
     let full = done(&mut create(old, backup));
     assert_eq!(full["incremental"], false);
     assert_eq!(done(&mut verify(old, backup))["policy"], "given");
-    let mut incremental =
-        create(old, backup).args(["--replica", "2"]).stdout(Stdio::piped()).spawn().unwrap();
+    let mut incremental = create(old, backup).args(["--node", "2"]).stdout(Stdio::piped()).spawn().unwrap();
     write_some(client, 2).await;
     assert!(process::wait(&mut incremental, LIMIT));
     assert!(incremental.wait().unwrap().success());

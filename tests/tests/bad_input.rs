@@ -90,7 +90,7 @@ fn reads() -> Vec<Case> {
         case(&["scan", "--at", "99999"], 4, &["options.at", "99999 is beyond the end", "size 3"]),
         case(&["tx", "99999"], 4, &["index", "99999 is beyond the end", "size 3"]),
         case(&["tx", "2"], 4, &["2 ", "ends a block"]),
-        case(&["tx", "--request", "never-asked"], 4, &["request", "no transaction of this request"]),
+        case(&["tx", "--idempotency-key", "never-asked"], 4, &["request", "no transaction of this request"]),
         case(&["scan", "--first", "b", "--end", "a"], 2, &["--end", "not greater than --first"]),
         case(&["-l", "nowhere", "get", "greeting"], 4, &["no ledger nowhere", "quorate ledger list"]),
         case(&["get", "greeting", "--max-staleness", "soon"], 2, &["--max-staleness", "soon"]),

@@ -95,7 +95,7 @@ fn an_encrypted_backup_follows_through_an_outage_and_a_crash_and_restores() {
     sh("age-keygen -o backup.key; age-keygen -y backup.key > recipients.txt");
     let values =
         "for file in backup/ledgers/default/*; do age -d -i backup.key $file; done | grep -ao 'secret-.'";
-    let options = "--to backup --recipients-file recipients.txt";
+    let options = "--out backup --recipients-file recipients.txt";
 
     ok(&shell, "put one secret-1");
     let follower = Follower::start(&shell, options);
@@ -147,11 +147,11 @@ fn a_backup_in_an_object_store_merges_keeps_dropped_ledgers_and_rests_with_the_c
     let backup = store.file("prod");
     ok(&shell, "ledger create old");
     ok(&shell, "put one secret-1");
-    let follower = Follower::start(&shell, "--to s3://backups/prod");
+    let follower = Follower::start(&shell, "--out s3://backups/prod");
     assert_eq!(segments(&backup, "old"), 1);
 
     ok(&shell, "ledger freeze old");
-    ok(&shell, "ledger archive old --to archived");
+    ok(&shell, "ledger archive old --out archived");
     ok(&shell, "ledger drop old --archive archived --i-understand old");
     put_large(&shell);
     follower.catch_up();
@@ -168,7 +168,7 @@ fn a_backup_in_an_object_store_merges_keeps_dropped_ledgers_and_rests_with_the_c
 
     drop(follower);
     ok(&shell, "backup verify s3://backups/prod");
-    Follower::start(&shell, "--to s3://backups/prod").stop();
+    Follower::start(&shell, "--out s3://backups/prod").stop();
     assert!(!backup.join("lock").exists() && !backup.join("UNFINISHED").exists());
     ok(&shell, "backup restore s3://backups/prod --out restored --node 1=127.0.0.1");
 }

@@ -119,7 +119,7 @@ async fn frozen_while_full(cluster: &Cluster, client: &Client) {
         let frozen = http::metric(cluster.nodes[&id].http, "quorate_ledger_frozen{ledger=\"default\"}");
         assert_eq!(frozen, Some(1), "node {id}");
     }
-    let archive = ["ledger", "archive", "default", "--to", "archived"];
+    let archive = ["ledger", "archive", "default", "--out", "archived"];
     let archived = Shell::of(cluster).run(archive);
     assert_eq!(archived.code, 0, "{}", archived.stderr);
     assert!(client.ledger("default").get("never", ReadOptions::new()).await.unwrap().value.is_none());

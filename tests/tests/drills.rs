@@ -13,14 +13,12 @@ use std::{
 };
 
 use quorate_client::{Client, Error, Transaction};
+use quorate_config::{NodeConfig, cluster::Cluster as ClusterFile};
 use quorate_core::{
     name::ClusterId,
     position::{Micros, NodeId},
 };
-use quorate_node::{
-    config::{NodeConfig, cluster::Cluster as ClusterFile},
-    tls::{Authority, Issued, PeerIdentity},
-};
+use quorate_net::tls::{Authority, Issued, PeerIdentity};
 use quorate_tests::{
     audit,
     clock::{self, wait_until},

@@ -70,7 +70,7 @@ async fn an_erased_value_is_on_no_disk_and_all_proofs_stay() {
     ledger.commit(Transaction::new().put("person", kept.clone())).await.unwrap();
     let old_receipt = written.receipt().unwrap();
     let backup = cluster.path().join("backup");
-    operate(&cluster, &["backup", "create", "--to", "backup"]);
+    operate(&cluster, &["backup", "create", "--out", "backup"]);
     assert!(!files_with(&backup, &erased).is_empty());
     // A planned stop flushes the state: from then on the value is in both databases.
     for id in 1..=3 {
@@ -105,7 +105,7 @@ async fn an_erased_value_is_on_no_disk_and_all_proofs_stay() {
         assert!(!files_with(&folder(&cluster, id), &kept).is_empty(), "node {id} has lost another value");
     }
 
-    let again = operate(&cluster, &["backup", "create", "--to", "backup", "-o", "json"]).document();
+    let again = operate(&cluster, &["backup", "create", "--out", "backup", "-o", "json"]).document();
     assert_eq!(again["erased"], "1");
     assert!(files_with(&backup, &erased).is_empty() && !files_with(&backup, &kept).is_empty());
     operate(&cluster, &["backup", "verify", "backup"]);

@@ -184,13 +184,13 @@ async fn cluster_size(client: &Client) -> u64 {
 
 /// Of operators who decide on the same picture, one is refused.
 async fn two_at_once(cluster: &Cluster, client: &Client) {
-    done(cluster, &["ledger", "thaw", "default", "--expect-revision", "1"]);
-    ends(&operator(cluster, &["ledger", "thaw", "default", "--expect-revision", "1"]), 1, "concurrently");
+    done(cluster, &["ledger", "thaw", "default", "--if-revision", "1"]);
+    ends(&operator(cluster, &["ledger", "thaw", "default", "--if-revision", "1"]), 1, "concurrently");
     client.ledger("default").commit(write("after the thaw")).await.unwrap();
     let shell = Shell::of(cluster).operator();
     let both = ["one", "other"].map(|reason| {
         let mut command = Command::new(binary());
-        command.args(["ledger", "freeze", "default", "--expect-revision", "2", "--reason", reason]);
+        command.args(["ledger", "freeze", "default", "--if-revision", "2", "--reason", reason]);
         command.envs(shell.variables()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
     });
     let codes = both.map(|mut command| {
@@ -229,14 +229,14 @@ async fn a_frozen_ledger_is_archived_and_stays_frozen_in_a_restored_cluster() {
     let other = client.ledger("default").commit(write("of another ledger")).await.unwrap();
     fs::write(cluster.path().join("other.tlog-proof"), other.receipt().unwrap().to_string()).unwrap();
 
-    let archive = ["ledger", "archive", "kept", "--to", "archive"];
+    let archive = ["ledger", "archive", "kept", "--out", "archive"];
     ends(&operator(&cluster, &archive), 2, "it still grows");
     done(&cluster, &["ledger", "freeze", "kept", "--reason", "the year is over"]);
     let made = done(&cluster, &archive);
     ends(&operator(&cluster, &archive), 2, "not empty");
     fs::create_dir(cluster.path().join("occupied")).unwrap();
     fs::write(cluster.path().join("occupied/mine"), "").unwrap();
-    ends(&operator(&cluster, &["ledger", "archive", "kept", "--to", "occupied"]), 2, "mine is in it");
+    ends(&operator(&cluster, &["ledger", "archive", "kept", "--out", "occupied"]), 2, "mine is in it");
     assert!(!cluster.path().join("archive.unfinished").exists());
     check_archive(&cluster, &made);
 
@@ -244,10 +244,10 @@ async fn a_frozen_ledger_is_archived_and_stays_frozen_in_a_restored_cluster() {
     let left = cluster.path().join("again.unfinished");
     fs::create_dir_all(left.join("export/kept")).unwrap();
     fs::write(left.join("export/kept/checkpoint"), "half of it").unwrap();
-    done(&cluster, &["ledger", "archive", "kept", "--to", "again"]);
+    done(&cluster, &["ledger", "archive", "kept", "--out", "again"]);
     // The root of a disk is as good as a missing folder.
     fs::create_dir_all(cluster.path().join("disk/lost+found")).unwrap();
-    done(&cluster, &["ledger", "archive", "kept", "--to", "disk"]);
+    done(&cluster, &["ledger", "archive", "kept", "--out", "disk"]);
     let same = |file: &str| {
         let read = |dir: &str| fs::read(cluster.path().join(dir).join(file)).unwrap();
         assert_eq!((read("again"), read("disk")), (read("archive"), read("archive")), "{file}");
@@ -259,7 +259,7 @@ async fn a_frozen_ledger_is_archived_and_stays_frozen_in_a_restored_cluster() {
     let audited = process::output(auditing.arg("--dir").arg(cluster.path().join("audit")), LIMIT);
     assert!(audited.status.success(), "{}", String::from_utf8_lossy(&audited.stderr));
 
-    done(&cluster, &["backup", "create", "--to", "backup"]);
+    done(&cluster, &["backup", "create", "--out", "backup"]);
     ends(&offline(&cluster, &["backup", "verify", "backup"]), 0, "");
     let new = restored(&mut cluster);
     let client = new.client("trust");

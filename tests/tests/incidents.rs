@@ -48,7 +48,7 @@ fn the_commands_of_the_page_work() {
     );
     let written = run(&shell, 0, "quorate untrust =x 'pkg:npm/example-carousel@4.x' -o json").document();
     assert_eq!(written["impact"]["artifacts"].as_array().unwrap().len(), 2, "{written}");
-    assert!(!run(&shell, 0, "quorate impact --format csv").stdout.contains("\"=x"));
+    assert!(!run(&shell, 0, "quorate impact -o csv").stdout.contains("\"=x"));
     run(&shell, 0, written["ranges"][0]["lift"].as_str().unwrap());
     run(&shell, 0, "quorate authenticate site.tar --gate gate.toml");
 

@@ -36,6 +36,6 @@ async fn a_backup_and_a_listing_include_what_was_just_acknowledged() {
 
     done(writer.run(["put", "delays", "the next write"]));
     done(writer.run(["ledger", "create", "newest"]));
-    let backup = done(reader.run(["backup", "create", "--to", "backup", "-o", "json"])).document();
+    let backup = done(reader.run(["backup", "create", "--out", "backup", "-o", "json"])).document();
     assert!(backup["ledgers"].as_array().unwrap().iter().any(|copy| copy["ledger"] == "newest"), "{backup}");
 }

@@ -104,14 +104,14 @@ async fn more_ledgers_than_one_transaction_holds_are_restored_and_recovered() {
     let operator = shell(&history.old, ledgers);
     ok(&operator, "audit --once --ledger _system --dir restored");
     ok(&operator, "audit --once --ledger _system --dir recovered");
-    ok(&operator, "backup create --to backup");
+    ok(&operator, "backup create --out backup");
     done("backup created");
     ok(&operator, "backup verify backup");
     done("backup verified");
     history.old.kill_all();
     for (kind, line) in [
         ("restored", "backup restore backup"),
-        ("recovered", "recover --from node-1/quorate.toml --i-understand test.example/cluster"),
+        ("recovered", "recover --config node-1/quorate.toml --i-understand test.example/cluster"),
     ] {
         let mut new = Cluster::made_by(3, |out| {
             let mut command = Shell::of(&history.old).command(line.split(' '));

@@ -180,7 +180,7 @@ async fn what_would_do_harm_is_refused_with_the_reason() {
     refused(&ask(&["member", "transfer", "9"]), "node 9 is not a node of this cluster");
     refused(&ask(&["member", "add", "9"]), "no open invitation");
     refused(
-        &ask(&["member", "remove", "2", "--expect-epoch", "7"]),
+        &ask(&["member", "remove", "2", "--if-epoch", "7"]),
         "epoch 7 was expected, but epoch 1 is in force",
     );
     refused(&ask(&["member", "replace", "1", "--by", "2"]), "a joining node replaces a member");
@@ -236,7 +236,7 @@ fn of_two_operators_at_once_one_is_refused() {
     let cluster = Cluster::start(5);
     let ask = |node: &'static str| {
         let shell = Shell::of(&cluster).operator();
-        std::thread::spawn(move || shell.run(["member", "remove", node, "--expect-epoch", "1"]))
+        std::thread::spawn(move || shell.run(["member", "remove", node, "--if-epoch", "1"]))
     };
     let (one, two) = (ask("4"), ask("5"));
     let (one, two) = (one.join().unwrap(), two.join().unwrap());
@@ -289,7 +289,7 @@ fn an_invitation_lets_one_node_in_once() {
         "authority",
         "--host",
         "127.0.0.1:1:2:3",
-        "--valid",
+        "--expires-in",
         "1s",
         "--out",
         "short",
@@ -445,7 +445,7 @@ fn the_first_policy_verifies_new_proofs(cluster: &Cluster) {
     assert!(read.stdout.contains("genuine"), "{}", read.stderr);
 
     operate(cluster, &["ledger", "freeze", "default", "--reason", "the year is over"]);
-    operate(cluster, &["ledger", "archive", "default", "--to", "archived"]);
+    operate(cluster, &["ledger", "archive", "default", "--out", "archived"]);
     for command in [
         "verify --receipt later/put.tlog-proof",
         "verify --range later/rows.csv",
@@ -467,11 +467,11 @@ fn the_first_policy_verifies_new_proofs(cluster: &Cluster) {
 
 fn the_first_policy_verifies_exports(cluster: &Cluster) {
     let first = "client/default.policy";
-    operate(cluster, &["backup", "create", "--to", "backup"]);
+    operate(cluster, &["backup", "create", "--out", "backup"]);
     for command in [
         "backup verify backup",
         "backup export backup --out export",
-        "backup import export --to again",
+        "backup import export --out again",
         "backup verify again",
     ] {
         assert_eq!(offline(cluster, first, command), "verified", "{command}");

@@ -109,7 +109,7 @@ async fn the_range_of_a_trail_includes_its_archives() {
     operator("put kept february --ledger audit.trail.000002");
     operator("policy export --ledger audit --trail --out trail.policy");
     operator("export --ledger audit --out undropped.csv");
-    operator(&format!("ledger archive audit --to {}", path("january").display()));
+    operator(&format!("ledger archive audit --out {}", path("january").display()));
     operator(&format!("ledger drop audit --archive {} --i-understand audit", path("january").display()));
     operator("erase events/app/secret --revision 1 --i-understand events/app/secret --ledger audit");
     operator("export --ledger audit --out all.csv");
@@ -168,7 +168,7 @@ fn commands_take_a_time(shell: &Shell, writes: &[Write; 3]) {
     assert_eq!(document("get k --at")["value"]["utf8"], "two");
     assert_eq!(document("scan --prefix k --at")["items"][0]["value"]["utf8"], "two");
     assert_eq!(document("history k --at")["writes"].as_array().unwrap().len(), 2);
-    assert_eq!(document("watch --limit 1 --from")["index"], index);
+    assert_eq!(document("watch --limit 1 --since")["index"], index);
     assert_eq!(document("tx")["index"], index);
     assert_eq!(document("checkpoint --at")["size"], writes[1].committed.size.to_string());
     fails(&run(shell, &format!("put k four --if-unmodified-after {time}")), 1, "nothing was written");

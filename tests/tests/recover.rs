@@ -20,7 +20,7 @@ fn recover(old: &Cluster, survivors: &[u64], understood: &str) -> Command {
     let mut command = Command::new(binary());
     command.args(["-o", "json", "recover", "--i-understand", understood]);
     for id in survivors {
-        command.arg("--from").arg(&old.nodes[id].config);
+        command.arg("--config").arg(&old.nodes[id].config);
     }
     command
 }

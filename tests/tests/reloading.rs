@@ -42,7 +42,7 @@ impl Services {
             ("append", format!("--stream {name} --file app.log --follow")),
             ("mirror", "sqlite:mirror.db".to_owned()),
             ("audit", format!("--dir audit --listen {auditor} --show-private-ledgers")),
-            ("watch", "--from 0".to_owned()),
+            ("watch", "--since 0".to_owned()),
         ] {
             let log = File::create(services.directory.join(format!("{command}.out"))).unwrap();
             let shell = Shell::of(cluster).with("QUORATE_TRUST_DIR", format!("trust-{command}"));

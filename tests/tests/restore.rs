@@ -42,7 +42,7 @@ fn cluster_with_lost_refusals() -> Cluster {
         "untrust known-bad",
         "put person address",
         "put invoice amount",
-        "backup create --to backup",
+        "backup create --out backup",
         "untrust bad --reason private-detail",
         "erase person --revision 1 --i-understand person",
         "access revoke former --all",
@@ -65,7 +65,7 @@ fn cluster_with_lost_refusals() -> Cluster {
     );
     // This gate has no key, and no policy for `_system`.
     assert_eq!(run(&machine(&old, "gate"), &format!("{GATE} bad")).code, 4);
-    ok(&admin, "backup create --to later-backup");
+    ok(&admin, "backup create --out later-backup");
     ok(&admin, "backup export later-backup --out later");
     says(&admin, "backup accept --reason none", 2, "has no restore to accept");
     old.kill_all();

@@ -101,7 +101,7 @@ fn nothing_is_erased_by_accident(shell: &Shell) {
         ("--older-than 2999-01-01 --i-understand default --max 99", 2, "in the future"),
         ("--older-than 0s --i-understand default --max 99", 2, "--keep-current"),
         ("b --revision 1 --i-understand b --dry-run", 2, "cannot be used with"),
-        ("--from wrong.csv --i-understand default --max 99", 4, "revision 2 of the key b"),
+        ("--file wrong.csv --i-understand default --max 99", 4, "revision 2 of the key b"),
     ] {
         fails(&run(shell, &format!("erase {line}")), code, words);
     }
@@ -110,14 +110,14 @@ fn nothing_is_erased_by_accident(shell: &Shell) {
 fn an_eraser_needs_a_list(operator: &Shell, cluster: &Cluster, key: &str) {
     let eraser = Shell::of(cluster).with("QUORATE_API_KEY", key);
     fails(&run(&eraser, "erase --prefix b --dry-run"), 1, "the role auditor");
-    done(run(operator, "erase --prefix = --dry-run --save list.csv"));
+    done(run(operator, "erase --prefix = --dry-run --out list.csv"));
     // A list that is repeated erases its values again, which must be harmless.
     for _ in 0..2 {
-        done(run(&eraser, "erase --from list.csv --i-understand default --max 1"));
+        done(run(&eraser, "erase --file list.csv --i-understand default --max 1"));
     }
     let rows = r#"{"key": "b", "revision": 1} {"key": "_import/x", "revision": 1}"#;
     let piped = |rows: &str| {
-        eraser.script(&format!("echo '{rows}' | quorate erase --from - --i-understand default --max 1"))
+        eraser.script(&format!("echo '{rows}' | quorate erase --file - --i-understand default --max 1"))
     };
     fails(&piped(rows), 1, "nothing was erased: the list has 1 value that");
     let erased = done(piped(r#"{"key": "b", "revision": 1}"#));

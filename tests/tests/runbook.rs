@@ -4,7 +4,8 @@
 use std::{collections::BTreeSet, fs, time::Duration};
 
 use quorate_client::Transaction;
-use quorate_node::{agent::PublicKey, setup::provision::read_seed};
+use quorate_config::provision::read_seed;
+use quorate_net::agent::PublicKey;
 use quorate_tests::{
     cluster::{Cluster, small_logs},
     drill::Drill,

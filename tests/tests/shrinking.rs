@@ -75,7 +75,7 @@ fn a_removal_with_another_key_needs_a_new_policy() {
     assert_needs_new_policy(&client, "put k refused");
     assert_needs_new_policy(&client, "policy export --follow");
 
-    succeed(&other, "backup create --to backup");
+    succeed(&other, "backup create --out backup");
     succeed(&client, "backup verify backup --policy client/_system.policy");
     succeed(&client, "policy export --follow --accept-weaker --ledger _system --out new.policy");
     assert_needs_new_policy(&client, "get k");

@@ -9,7 +9,7 @@ use std::{
 };
 
 use quorate_client::{Error, Micros, Transaction};
-use quorate_node::agent::protocol::{self, Answer};
+use quorate_net::agent::protocol::{self, Answer};
 use quorate_tests::{
     clock::{micros_from_now, now},
     cluster::{Cluster, binary},

@@ -54,8 +54,8 @@ fn the_commands_of_the_page_work() {
     );
 
     let select = r#"quorate sql "SELECT key, revision FROM events WHERE json ->> 'user' = 'bob'""#;
-    for format in ["-o json", "--format csv", "--format jsonl"] {
-        let erase = format!("{select} {format} | quorate erase --from - --dry-run -o json");
+    for format in ["-o json", "-o csv", "-o jsonl"] {
+        let erase = format!("{select} {format} | quorate erase --file - --dry-run -o json");
         assert_eq!(run(&shell.clone().operator(), 0, &erase).document()["values"], "1", "{format}");
     }
 
@@ -83,8 +83,7 @@ async fn a_copy_follows_only_its_own_ledger_even_into_a_restored_cluster() {
     }
     assert_eq!(rows(&shell, "SELECT value FROM current_values"), json!([{ "value": "4" }]));
     ledger.commit(Transaction::new().put("k", "later")).await.unwrap();
-    let queries =
-        "for i in 1 2 3; do quorate sql --format csv 'SELECT count(*) AS n FROM history' & done; wait";
+    let queries = "for i in 1 2 3; do quorate sql -o csv 'SELECT count(*) AS n FROM history' & done; wait";
     assert_eq!(run(&shell, 0, queries).stdout, "\"n\"\r\n6\r\n".repeat(3));
 
     run(&shell, 2, "quorate sql 'DELETE FROM operations'");
@@ -106,7 +105,7 @@ async fn a_copy_follows_only_its_own_ledger_even_into_a_restored_cluster() {
         0,
         r#"echo app > app && quorate notarize app --sbom "$SBOM" -l other"#,
     );
-    run(&shell, 0, "quorate backup create --to ~/backup");
+    run(&shell, 0, "quorate backup create --out ~/backup");
     run(&shell, 0, "cd && quorate sql --database copy.db 'SELECT 1' && cp copy.db ahead.db");
     let first_lost = ledger.commit(Transaction::new().erase("k", Revision::FIRST)).await.unwrap().index;
     run(

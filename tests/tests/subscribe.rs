@@ -80,11 +80,11 @@ fn the_command_writes_lines_and_says_where_to_go_on() {
         let parse = |line: &str| serde_json::from_str::<serde_json::Value>(line).unwrap();
         (text.lines().map(parse).collect::<Vec<_>>(), errors)
     };
-    let (first, errors) = lines(&["watch", "--from", "0", "--limit", "2", "-o", "json"]);
+    let (first, errors) = lines(&["watch", "--since", "0", "--limit", "2", "-o", "json"]);
     let value = |line: &serde_json::Value| line["operations"][0]["value"]["utf8"].clone();
     assert_eq!(first.iter().map(value).collect::<Vec<_>>(), ["1", "2"]);
     let next = first[1]["next"].as_str().unwrap();
     assert!(errors.contains(&format!("--since {next}")), "{errors}");
-    let (rest, _) = lines(&["watch", "--from", next, "--limit", "1", "-o", "json"]);
+    let (rest, _) = lines(&["watch", "--since", next, "--limit", "1", "-o", "json"]);
     assert_eq!(rest.iter().map(value).collect::<Vec<_>>(), ["3"]);
 }

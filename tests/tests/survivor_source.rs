@@ -19,11 +19,11 @@ fn a_survivor_yields_what_the_first_policy_accepts() {
     let mut cluster = Cluster::start(3);
     let shell = Shell::of(&cluster).operator();
     let first = Policy::parse(fs::read(cluster.path().join("client/default.policy")).unwrap()).unwrap();
-    run(&shell, 0, "quorate put secret 1 && quorate backup create --to ~/backup");
+    run(&shell, 0, "quorate put secret 1 && quorate backup create --out ~/backup");
     run(
         &shell,
         0,
-        "quorate ledger create old && quorate ledger freeze old && quorate ledger archive old --to ~/old",
+        "quorate ledger create old && quorate ledger freeze old && quorate ledger archive old --out ~/old",
     );
     run(&shell, 0, "quorate ledger drop old --archive ~/old --i-understand old");
     for old in [3, 2] {

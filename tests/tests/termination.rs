@@ -20,7 +20,7 @@ use quorate_tests::{
 
 const LIMIT: Duration = Duration::from_secs(30);
 const UNSHARE: [&str; 5] = ["--user", "--map-root-user", "--pid", "--fork", "--kill-child"];
-const BACKUP: &str = "backup create --to s3://backups/prod";
+const BACKUP: &str = "backup create --out s3://backups/prod";
 
 fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     let begin = now();

@@ -19,7 +19,7 @@ fn it_shows_writes_and_outlasts_the_nodes() {
     let shell = Shell::of(&cluster);
     let mut command = Command::new(binary());
     // The count ends it if what is waited for never shows.
-    command.args(["top", "--interval", "200ms", "--count", "1000", "-o", "json"]).envs(shell.variables());
+    command.args(["top", "--interval", "200ms", "--limit", "1000", "-o", "json"]).envs(shell.variables());
     let mut top = command.stdout(Stdio::piped()).spawn().unwrap();
     let lines = BufReader::new(top.stdout.take().unwrap()).lines();
     let mut views = lines.map(|line| serde_json::from_str::<Value>(&line.unwrap()).unwrap());

@@ -60,7 +60,7 @@ async fn erased_values_leave_the_archives_of_a_hardened_trail() {
         0,
         "",
     );
-    run("quorate ledger archive default --to early", 0, "");
+    run("quorate ledger archive default --out early", 0, "");
 
     // This eraser may not read the logs, and is confined to a prefix.
     let eraser =
@@ -68,21 +68,21 @@ async fn erased_values_leave_the_archives_of_a_hardened_trail() {
     let as_eraser = |line: &str, code, words| ends(&cluster, &eraser, line, code, words);
     as_eraser("quorate erase a/1 --revision 1 --i-understand a/1", 1, "the role auditor");
     run(
-        "for key in a/1 b/1; do quorate erase --prefix $key --dry-run --save ${key%/*}.csv; done",
+        "for key in a/1 b/1; do quorate erase --prefix $key --dry-run --out ${key%/*}.csv; done",
         0,
         "default",
     );
-    as_eraser(&format!("quorate erase --from b.csv {CONFIRM}"), 1, "at least 0 of 1 value");
-    as_eraser(&format!("quorate erase --from a.csv {CONFIRM}"), 0, "erased 1 value");
+    as_eraser(&format!("quorate erase --file b.csv {CONFIRM}"), 1, "at least 0 of 1 value");
+    as_eraser(&format!("quorate erase --file a.csv {CONFIRM}"), 0, "erased 1 value");
 
     run("quorate ledger drop default --archive early --i-understand default", 10, "trail has erased: 1");
     run(
-        "quorate ledger archive default --to archive && quorate ledger drop default --archive archive --i-understand default",
+        "quorate ledger archive default --out archive && quorate ledger drop default --archive archive --i-understand default",
         0,
         "",
     );
     assert_eq!((secrets(&cluster, "early"), secrets(&cluster, "archive")), (5, 4));
-    as_eraser(&format!("quorate erase --from a.csv {CONFIRM}"), 0, "nothing to erase");
+    as_eraser(&format!("quorate erase --file a.csv {CONFIRM}"), 0, "nothing to erase");
 
     run("quorate access grant privacy --role auditor --ledger default", 0, "");
     as_eraser("quorate erase a/2 --revision 1 --i-understand a/2 --if-exists", 2, "is in a rotated ledger");
@@ -138,7 +138,7 @@ async fn an_archive_that_cannot_be_changed_is_listed_until_it_is_rewritten() {
     let archive = format!("archives/{}/default", id.rsplit('/').next().unwrap());
     run(
         &format!(
-            "quorate ledger archive default --to {archive} --recipients-file age.pub && mkdir {archive}.unfinished"
+            "quorate ledger archive default --out {archive} --recipients-file age.pub && mkdir {archive}.unfinished"
         ),
         0,
         "",
@@ -245,25 +245,25 @@ fn erasures_survive_a_restore_whether_or_not_the_ledger_is_rotated_again() {
     let run = |line: &str, code, words| drop(ends(&old, &admin, line, code, words));
     run("quorate access add thief --role eraser --ledger default --out thief.key", 0, "");
     run(
-        "for key in own stand-in stolen; do quorate put $key secret; done && quorate backup create --to backup",
+        "for key in own stand-in stolen; do quorate put $key secret; done && quorate backup create --out backup",
         0,
         "",
     );
     run("quorate put lost secret && quorate erase own --revision 1 --i-understand own", 0, "");
     run("quorate trail create default && quorate trail rotate default", 0, "");
     run(
-        "for key in stand-in lost stolen; do quorate erase --prefix $key --dry-run --save $key.csv; done",
+        "for key in stand-in lost stolen; do quorate erase --prefix $key --dry-run --out $key.csv; done",
         0,
         "",
     );
     run(
-        &format!("quorate erase --from stand-in.csv {CONFIRM}; quorate erase --from lost.csv {CONFIRM}"),
+        &format!("quorate erase --file stand-in.csv {CONFIRM}; quorate erase --file lost.csv {CONFIRM}"),
         0,
         "erased 1 value",
     );
     let thief = machine(&old, "thief").with("QUORATE_API_KEY_FILE", "thief.key");
-    ends(&old, &thief, &format!("quorate erase --from stolen.csv {CONFIRM}"), 0, "erased 1 value");
-    run("quorate backup create --to later", 0, "");
+    ends(&old, &thief, &format!("quorate erase --file stolen.csv {CONFIRM}"), 0, "erased 1 value");
+    run("quorate backup create --out later", 0, "");
     old.kill_all();
 
     for is_rotated in [false, true] {
@@ -311,9 +311,9 @@ fn the_documented_erasure_finds_numbers_and_text_and_fails_if_its_query_fails() 
 
     run(&format!("{} | {erase}", query.replace("events", "missing")), 2, "may have failed");
     run(&format!("{query} | head -n -3 | {erase}"), 2, "nothing was erased");
-    run(&format!("quorate erase --from /dev/null {CONFIRM}"), 2, "the list has no text");
+    run(&format!("quorate erase --file /dev/null {CONFIRM}"), 2, "the list has no text");
     run(&format!("true | {erase} --allow-empty"), 0, "nothing to erase");
-    run(&format!("{} | {erase} --dry-run", query.replace("-o json", "--format csv")), 0, "failed halfway");
+    run(&format!("{} | {erase} --dry-run", query.replace("-o json", "-o csv")), 0, "failed halfway");
     run(&format!("{query} | {erase}"), 0, "erased 2 values");
     run(&format!("{query} | {erase}"), 0, "nothing to erase");
 }

@@ -14,17 +14,17 @@ use futures::{
     future::{self, BoxFuture},
 };
 use quorate_client::{Client, ReadOptions, Transaction};
+use quorate_config::{NodeConfig, cluster::Cluster as ClusterFile};
 use quorate_core::position::{Micros, NodeId};
+use quorate_net::tls::{self, Credentials, Limits, PeerIdentity, PeerSecurity, PeerTls, Roots};
 use quorate_node::{
     activity::RefusedPeers,
-    config::{NodeConfig, cluster::Cluster as ClusterFile},
     peer::{
         self, Admission, EnrollError, Enrolled, HandlerSlot, Handlers, Peers, SPOKEN, Unauthorized,
         VersionCheck, Versions,
     },
-    store::log::DirectoryId,
-    tls::{self, Credentials, Limits, PeerIdentity, PeerSecurity, PeerTls, Roots},
 };
+use quorate_store::log::DirectoryId;
 use quorate_tests::{
     audit, clock,
     cluster::{Cluster, binary, small_logs},

@@ -168,7 +168,7 @@ wheels_inside() {
   refuses_after_untrust /venv/bin/quorate
   /venv/bin/quorate doctor
   /venv/bin/quorate member invite --authority /cluster/authority --host 127.0.0.1 --out /invitation
-  /venv/bin/quorate backup create --to /backup
+  /venv/bin/quorate backup create --out /backup
   /venv/bin/quorate backup verify /backup
   /venv/bin/python -c 'import quorate; quorate.Client().ledger().put("greeting", "from Python")'
   test "$(/venv/bin/quorate get greeting)" = 'from Python'

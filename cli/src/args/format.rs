@@ -1,11 +1,8 @@
-//! The values of `--output`, and the earlier spelling `--format` of those that print rows.
+//! The values of `--output`.
 
 use clap::ValueEnum;
 
 use crate::output::Format;
-
-/// The ID of the hidden option `--format`. A command supports the row formats that are its possible values.
-const ROW_OPTION: &str = "format";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub(crate) enum OutputFormat {
@@ -17,7 +14,7 @@ pub(crate) enum OutputFormat {
     Jsonl,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RowFormat {
     Csv,
     Jsonl,
@@ -51,12 +48,12 @@ impl OutputFormat {
         }
     }
 
-    /// The names of the formats that a command supports.
-    pub(crate) fn supported_by(command: &clap::Command) -> Vec<&'static str> {
-        let option = command.get_arguments().find(|argument| argument.get_id() == ROW_OPTION);
-        let rows = option.map(clap::Arg::get_possible_values).unwrap_or_default();
-        let is_supported = |format: &&Self| {
-            format.rows().is_none() || rows.iter().any(|value| value.get_name() == format.name())
+    /// The names of the formats that a command supports. `path` is its name, with those of the commands above it.
+    pub(crate) fn supported_by(path: &str) -> Vec<&'static str> {
+        let is_supported = |format: &&Self| match format.rows() {
+            None => true,
+            Some(RowFormat::Csv) => matches!(path, "export" | "impact" | "sql"),
+            Some(RowFormat::Jsonl) => matches!(path, "export" | "sql"),
         };
         Self::value_variants().iter().filter(is_supported).map(|format| format.name()).collect()
     }

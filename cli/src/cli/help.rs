@@ -109,7 +109,7 @@ fn subcommand(command: Command, globals: &[Arg], path: &str) -> Command {
         let mut words = all_text.split(|it: char| !it.is_ascii_alphanumeric() && it != '-');
         words.any(|word| word.strip_prefix("--") == Some(name))
     };
-    let formats = OutputFormat::supported_by(&command);
+    let formats = OutputFormat::supported_by(path);
     let copies = globals.iter().map(|option| match option.get_long().unwrap_or_default() {
         "output" => option.clone().value_parser(PossibleValuesParser::new(&formats)),
         name if !scope::is_used_below(path, name) => option.clone().hide(true),

@@ -181,50 +181,13 @@ fn a_guess_is_answered_by_its_meaning() {
 
 #[test]
 fn rows_are_only_for_the_commands_that_print_them() {
-    for line in [
-        "sql q -o csv",
-        "-o jsonl sql q",
-        "impact -o csv",
-        "export --out f -o jsonl",
-        "sql q --format csv -o json",
-    ] {
+    for line in ["sql q -o csv", "-o jsonl sql q", "impact -o csv", "export --out f -o jsonl"] {
         parse(line).unwrap_or_else(|error| panic!("{line}: {error}"));
     }
     for line in ["put k v -o csv", "-o csv ledger create a", "impact -o jsonl"] {
         assert!(printed(line).contains("does not support --output"), "{line}");
     }
     assert!(printed("sql -h").contains("csv") && !printed("put -h").contains("csv"));
-}
-
-#[test]
-fn an_earlier_spelling_means_the_same_and_is_not_shown() {
-    for (command, earlier, present, value) in [
-        ("backup create", "--to", "--out", "d"),
-        ("backup create --out d", "--replica", "--node", "1"),
-        ("backup import e", "--to", "--out", "d"),
-        ("ledger archive a", "--to", "--out", "d"),
-        ("ledger freeze a", "--expect-revision", "--if-revision", "1"),
-        ("console", "--export", "--out", "f"),
-        ("erase --prefix p", "--save", "--out", "f"),
-        ("erase", "--from", "--file", "f"),
-        ("watch", "--from", "--since", "7"),
-        ("events", "--from", "--since", "7"),
-        ("tx", "--request", "--idempotency-key", "k"),
-        ("top", "--count", "--limit", "2"),
-        ("audit --dir d", "--compare-every", "--interval", "2s"),
-        ("access key ci", "--expires", "--expires-in", "1h"),
-        ("member invite --host h", "--valid", "--expires-in", "2h"),
-        ("member remove 3", "--expect-epoch", "--if-epoch", "2"),
-        ("advisory exempt id a --reason r", "--for", "--expires-in", "1h"),
-        ("advisory exempt id a", "--end", "--undo", ""),
-        ("hardening require-signatures a", "--off", "--undo", ""),
-        ("sigstore allow a --identity i --issuer u", "--ca", "--ca-file", "f"),
-    ] {
-        let parsed = |option| format!("{:?}", parse(&format!("{command} {option} {value}")).unwrap());
-        assert_eq!(parsed(earlier), parsed(present));
-        let help = printed(&format!("{command} --help"));
-        assert!(lists_option(&help, present) && !lists_option(&help, earlier), "{help}");
-    }
 }
 
 #[test]

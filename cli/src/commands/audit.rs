@@ -113,7 +113,7 @@ pub(crate) struct Args {
     accept_loss: Vec<ClusterOrigin>,
 
     /// Interval between comparisons of the nodes
-    #[arg(long = "interval", alias = "compare-every", value_name = "DURATION", default_value = "1s", value_parser = parse_nonzero_duration)]
+    #[arg(long = "interval", value_name = "DURATION", default_value = "1s", value_parser = parse_nonzero_duration)]
     compare_every: Duration,
 
     /// Cache size for each ledger, in MiB

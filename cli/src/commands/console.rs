@@ -37,7 +37,7 @@ pub(crate) struct Args {
     port: Option<u16>,
 
     /// Write the page to this file instead of serving it
-    #[arg(long = "out", alias = "export", value_name = "FILE")]
+    #[arg(long = "out", value_name = "FILE")]
     export: Option<PathBuf>,
 
     /// URL of the node console through which the exported page reads [default: none, so the page only verifies receipts]

@@ -31,7 +31,7 @@ pub(crate) struct Args {
     stream: EventStream,
 
     /// Log index or commit time to start at: 17, 2026-12-01, 2026-12-01T09:30:00+01:00, or 7d for seven days ago
-    #[arg(long = "since", alias = "from", value_name = "INDEX|TIME", default_value = "0", value_parser = Position::parse_first)]
+    #[arg(long = "since", value_name = "INDEX|TIME", default_value = "0", value_parser = Position::parse_first)]
     from: Position,
 
     /// Start after the event with this key

@@ -39,10 +39,6 @@ pub(crate) struct Args {
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
 
-    /// The earlier spelling of --output csv and jsonl, which it overrides
-    #[arg(long, hide = true, value_name = "FORMAT")]
-    format: Option<RowFormat>,
-
     /// File for the proof [default: FILE.proof]
     #[arg(long, value_name = "FILE")]
     proof: Option<PathBuf>,
@@ -61,7 +57,7 @@ pub(crate) struct Args {
 impl Args {
     fn format(&self, global: &Global) -> Format {
         let extension = self.out.extension().unwrap_or_default().to_ascii_lowercase();
-        match self.format.or(global.output.rows()) {
+        match global.output.rows() {
             Some(RowFormat::Jsonl) => Format::JsonLines,
             None if ["jsonl", "ndjson", "json"].iter().any(|json| extension == *json) => Format::JsonLines,
             Some(RowFormat::Csv) | None => Format::Csv,

@@ -89,7 +89,7 @@ enum Command {
         #[arg(value_name = "LEDGER")]
         name: String,
         /// Accept unsigned writes again
-        #[arg(long = "undo", alias = "off")]
+        #[arg(long = "undo")]
         off: bool,
     },
 }

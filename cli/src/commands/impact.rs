@@ -39,10 +39,6 @@ pub(crate) struct Args {
     #[arg(long, value_name = "NAME[@VERSION]")]
     name: Vec<String>,
 
-    /// The earlier spelling of --output csv, which it overrides
-    #[arg(long, hide = true, value_name = "FORMAT", value_parser = ["csv"])]
-    format: Option<String>,
-
     #[command(flatten)]
     gateway: pods::Gateway,
 
@@ -75,7 +71,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let named = args.name.iter().map(|name| parse_package(name));
     let subjects = args.subjects.iter().map(parse).chain(named).collect::<Result<Vec<_>, _>>()?;
     let gateway = args.gateway.client(global.timeout)?;
-    let is_csv = args.format.is_some() || global.output.rows() == Some(RowFormat::Csv);
+    let is_csv = global.output.rows() == Some(RowFormat::Csv);
     online(global, async |session| {
         let mut snapshot = args.copy.artifacts(session).await?;
         let impact = snapshot.impact(&subjects).await?;

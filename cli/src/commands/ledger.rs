@@ -119,7 +119,7 @@ struct Change {
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     reason: String,
     /// Proceed only if the freeze state still has this revision (see `ledger show`), to guard against concurrent changes
-    #[arg(long = "if-revision", alias = "expect-revision", value_name = "REVISION")]
+    #[arg(long = "if-revision", value_name = "REVISION")]
     expect_revision: Option<u64>,
 }
 

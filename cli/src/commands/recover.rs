@@ -39,7 +39,7 @@ again. docs/operations/quorum-loss.md explains each step.
     --node 1=ledger-1.example --node 2=ledger-4.example --node 3=ledger-5.example")]
 pub(crate) struct Args {
     /// Configuration file of a surviving node, in its node directory; repeat for every survivor
-    #[arg(long = "config", alias = "from", value_name = "FILE", required = true)]
+    #[arg(long = "config", value_name = "FILE", required = true)]
     survivors: Vec<PathBuf>,
 
     /// Output directory for the new cluster; must be empty or not exist

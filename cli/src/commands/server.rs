@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use quorate_config::{NodeConfig, SharedQuotas};
 use quorate_context::policy_files;
-use quorate_node::{api, health::abort, lifecycle, traces};
+use quorate_node::{api, lifecycle, traces};
+use quorate_runtime::abort;
 use tokio::signal::unix::SignalKind;
 use tokio::sync::Notify;
 

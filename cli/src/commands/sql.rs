@@ -47,10 +47,6 @@ pub(crate) struct Args {
     #[arg(long, requires = "parameters")]
     text_params: bool,
 
-    /// The earlier spelling of --output csv and jsonl, which it overrides
-    #[arg(long, hide = true, value_name = "FORMAT", requires = "statement")]
-    format: Option<RowFormat>,
-
     /// Recompute the whole copy first, to show that no row was changed, added or removed
     #[arg(long)]
     verify: bool,
@@ -67,7 +63,7 @@ pub(crate) struct Args {
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let statement = args.statement.as_deref().map(read_statement).transpose()?;
-    let format = args.format.or(global.output.rows());
+    let format = global.output.rows();
     if format.is_some() && statement.is_none() {
         return Err(CliError::usage(
             format!("--output {} prints the rows of a query, but no query was given", global.output.name()),

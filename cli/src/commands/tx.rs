@@ -27,7 +27,7 @@ pub(crate) struct Args {
     index: Option<Position>,
 
     /// Idempotency key of the request
-    #[arg(long = "idempotency-key", alias = "request", value_name = "KEY")]
+    #[arg(long = "idempotency-key", value_name = "KEY")]
     request: Option<String>,
 
     /// Author of the request, if it was sent by another principal

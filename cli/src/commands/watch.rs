@@ -26,7 +26,7 @@ value that resumes after it.
 pub(crate) struct Args {
     /// Log index or commit time to start at: 17, 2026-12-01, 2026-12-01T09:30:00+01:00, or 7d for seven days ago [default: the
     /// current end of the log]
-    #[arg(long = "since", alias = "from", value_name = "INDEX|TIME", value_parser = Position::parse_first)]
+    #[arg(long = "since", value_name = "INDEX|TIME", value_parser = Position::parse_first)]
     from: Option<Position>,
 
     /// Show only transactions that write or delete a key with this prefix

@@ -36,7 +36,7 @@ func TestARangeCannotBeDecidedUntilItIsLifted(t *testing.T) {
 	// The earlier withdrawal does not lift a later range.
 	f.run("unsupport", "pkg:npm/@a/core@*", "--advisory", "DEMO-1")
 	f.want(inside, notary.Unsupported)
-	f.run("advisory", "exempt", "DEMO-1", "hash:"+inside.String(), "--for", "1h", "--reason", "not reachable")
+	f.run("advisory", "exempt", "DEMO-1", "hash:"+inside.String(), "--expires-in", "1h", "--reason", "not reachable")
 	f.wantUndecided(inside, "DEMO-1")
 }
 

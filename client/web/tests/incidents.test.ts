@@ -48,7 +48,7 @@ sh(`${notarize('shop', 'web@3.0.0', 'log@1.1.0')}; ${notarize('batch', 'log@1.0.
   quorate untrust 'pkg:npm/log@>=1.0.0|<1.2.0' --advisory ACME-1 --reason 'backdoor ${MARKUP}'
   quorate untrust 'pkg:npm/log@<0.5.0' --advisory ACME-2; quorate advisory withdraw ACME-2 --reason mistake
   quorate untrust pkg:npm/pad@1.0.0 --reason stolen; quorate advisory import feed.jsonl
-  quorate advisory exempt ACME-1 batch --for 1d --reason 'never called ${MARKUP}'`)
+  quorate advisory exempt ACME-1 batch --expires-in 1d --reason 'never called ${MARKUP}'`)
 const url = await startConsole()
 stopAfterTests()
 
@@ -112,7 +112,7 @@ test('an exception ends when it expires, also in an idle ledger', () =>
   visit(url, async (page) => {
     await choose(page, 'batch')
     await says(page, /^Trusted.*ACME-1.*exempt until.*never called/s, '#results')
-    sh('quorate advisory exempt ACME-1 batch --for 1s --reason brief')
+    sh('quorate advisory exempt ACME-1 batch --expires-in 1s --reason brief')
     const isRefused = async () => {
       await paste(page, hash('batch'))
       return (await text(page, '#results')).startsWith('Untrusted')

@@ -13,7 +13,7 @@ const { Client }: typeof Package = await import(pathToFileURL('dist/index.js').h
 const [first] = await startCluster([], [1])
 write('app', 'app')
 const hash = sh('sha256sum app').slice(0, 64)
-sh(`quorate access grant anonymous --role reader --ledger default; quorate console --export first.html --policy c/client/default.policy
+sh(`quorate access grant anonymous --role reader --ledger default; quorate console --out first.html --policy c/client/default.policy
   mkdir old; quorate put k old --receipt old/k.tlog-proof`)
 const policy = read('c/client/default.policy')
 const notes = new Map<string, string>()
@@ -23,7 +23,7 @@ const relay = await addNode(2)
 sh('quorate member remove 1')
 await stop([first.child])
 sh(`quorate notarize app --receipt-dir new; quorate policy export --follow --out current.policy; quorate policy membership old
-  quorate console --export current.html --policy current.policy`)
+  quorate console --out current.html --policy current.policy`)
 const receipt = `new/${hash}.tlog-proof`
 const name = readdirSync(path('new')).find((file) => file.endsWith('.membership')) as string
 stopAfterTests()

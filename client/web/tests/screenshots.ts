@@ -29,7 +29,7 @@ for (const [name, chain] of Object.entries(SERVICES)) {
   sh(`${withKey('release-ci.key')} quorate notarize ${name} --sbom sbom.json`)
 }
 sh(`quorate untrust '${LOG}@>=2.0|<2.15' --advisory ACME-2027-1 --reason 'remote code execution'
-  quorate advisory exempt ACME-2027-1 billing-1.8.0.jar --for 14d --reason 'logs no user input'`)
+  quorate advisory exempt ACME-2027-1 billing-1.8.0.jar --expires-in 14d --reason 'logs no user input'`)
 const url = await startConsole()
 stopAfterTests()
 

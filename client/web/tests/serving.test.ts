@@ -183,8 +183,8 @@ test('an exported page works on the owner’s site, as a file, and without any c
     },
     node.url,
   )
-  sh(`quorate console --export file.html --policy packages.policy --relay ${forAll.url}
-    quorate console --export offline.html --ledger packages`)
+  sh(`quorate console --out file.html --policy packages.policy --relay ${forAll.url}
+    quorate console --out offline.html --ledger packages`)
   await visit(`file://${path('file.html')}`, trusted, forAll.url)
   await visit(`file://${path('offline.html')}`, async (page) => {
     await choose(page, 'app.tar.gz', 'app.tlog-proof')

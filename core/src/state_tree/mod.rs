@@ -40,8 +40,6 @@ mod sorted;
 mod verify;
 
 pub use bits::{BitPrefix, Bits, KeyRange, first_difference};
-#[doc(hidden)]
-pub use crit_tree::Located as Place;
 pub use crit_tree::{CritTree, Located, NodeRef, OpenedRef, StateTip, Tip};
 pub use edit::Edit;
 pub use layered::{Buckets, Layered, LayeredNode};

@@ -299,12 +299,6 @@ impl Grant {
         }
         Ok(())
     }
-
-    /// Like [`Self::validate`], with the error as text.
-    #[deprecated = "use `validate`"]
-    pub fn check(&self) -> Result<(), String> {
-        self.validate().map_err(|error| error.to_string())
-    }
 }
 
 impl PrincipalRecord {
@@ -324,12 +318,6 @@ impl PrincipalRecord {
             }
         }
         Ok(())
-    }
-
-    /// Like [`Self::validate`], with the error as text.
-    #[deprecated = "use `validate`"]
-    pub fn check(&self) -> Result<(), String> {
-        self.validate().map_err(|error| error.to_string())
     }
 }
 
@@ -369,12 +357,6 @@ impl CredentialRecord {
         }
         Ok(())
     }
-
-    /// Like [`Self::validate`], with the error as text.
-    #[deprecated = "use `validate`"]
-    pub fn check(&self, cluster: &ClusterId) -> Result<(), String> {
-        self.validate(cluster).map_err(|error| error.to_string())
-    }
 }
 
 /// Checks that a name can be a principal's: letters, digits and `. _ : / -`, the first a letter or a digit. Mail addresses are
@@ -392,12 +374,6 @@ pub fn validate_principal(name: &str) -> Result<(), AccessError> {
         return Err(AccessError::ReservedName { name: name.to_owned() });
     }
     Ok(())
-}
-
-/// Like [`validate_principal`], with the error as text.
-#[deprecated = "use `validate_principal`"]
-pub fn check_principal(name: &str) -> Result<(), String> {
-    validate_principal(name).map_err(|error| error.to_string())
 }
 
 /// Why a principal, a grant or a credential is invalid.

@@ -10,7 +10,7 @@ use std::{
 };
 
 use futures::{FutureExt as _, future::BoxFuture};
-use quorate_node::host::{Link, Port, Simulator};
+use quorate_runtime::host::{Link, Port, Simulator};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use turmoil::net::{TcpListener, TcpStream};
 

@@ -9,12 +9,12 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
 };
 
-use quorate_jepsen::liveness::testbed::Retention;
-use quorate_node::{
-    config::NodeConfig,
-    lifecycle::run_observed,
-    setup::provision::{CONFIG_FILE, NodePlan},
+use quorate_config::{
+    NodeConfig,
+    provision::{CONFIG_FILE, NodePlan},
 };
+use quorate_jepsen::liveness::testbed::Retention;
+use quorate_node::lifecycle::run_observed;
 use tokio::sync::Notify;
 use turmoil::Result;
 

@@ -36,7 +36,7 @@ use std::{
 
 use clap::Parser;
 use quorate_jepsen::schedule::Kind;
-use quorate_node::health::abort;
+use quorate_runtime::abort;
 use tikv_jemallocator::Jemalloc;
 use tracing_subscriber::fmt::format::Writer;
 use trial::Passed;
@@ -173,7 +173,7 @@ fn inside(arguments: &Arguments, folder: &Path) -> Result {
     abort::install_panic_hook();
     if let Some(filter) = &arguments.log {
         let time: fn(&mut Writer<'_>) -> std::fmt::Result = |line| write!(line, "{:?}", kernel::elapsed());
-        let filter = quorate_node::log_filter::expand(filter);
+        let filter = quorate_runtime::log_filter::expand(filter);
         let log = tracing_subscriber::fmt().with_env_filter(format!("turmoil::sim=info,{filter}"));
         log.with_timer(time).with_ansi(false).with_writer(io::stderr).init();
     }

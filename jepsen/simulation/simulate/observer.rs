@@ -6,12 +6,12 @@ use quorate_node::{
     blocks::CarriedBlock,
     consensus::{Consensus, LogId, Payload, Role},
     context::NodeContext,
-    store::{
-        log::Bounds,
-        state::{LedgerView, ReadView},
-    },
 };
 use quorate_simulation::{Ledger, Observation, Statement};
+use quorate_store::{
+    log::Bounds,
+    state::{LedgerView, ReadView},
+};
 use turmoil::Result;
 
 /// What tells that a node has changed: its log, what it applied, and what it promised to sign.

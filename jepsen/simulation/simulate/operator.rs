@@ -3,13 +3,11 @@
 use std::{path::Path, time::Duration};
 
 use quorate_client::Client;
+use quorate_config::invitation::{Invitation, Terms};
 use quorate_core::position::{Micros, NodeId};
 use quorate_ledger::registry::NodeState;
-use quorate_node::{
-    clock::Clock,
-    join::join,
-    membership::invitation::{Invitation, Terms},
-};
+use quorate_node::join::join;
+use quorate_runtime::clock::Clock;
 use turmoil::Result;
 
 use crate::{disk::End, kernel::random, machine, world::World};

@@ -18,7 +18,8 @@ use quorate_jepsen::{
     schedule::{Kind, schedule},
     workload::{clients::Clients, subscribers::Subscriber},
 };
-use quorate_node::{clock::Clock, store::state::LedgerView};
+use quorate_runtime::clock::Clock;
+use quorate_store::state::LedgerView;
 use quorate_tests::{audit, oracle};
 use serde::{Deserialize, Serialize};
 use turmoil::Result;

@@ -11,12 +11,12 @@ use std::{
 
 use futures::{FutureExt as _, future::LocalBoxFuture};
 use quorate_client::{ApiKey, Client};
-use quorate_core::policy::Policy;
-use quorate_node::{
-    clock::Clock,
-    config::cluster::SettingsFile,
-    setup::provision::{Plan, provision_unhardened},
+use quorate_config::{
+    cluster::SettingsFile,
+    provision::{Plan, provision_unhardened},
 };
+use quorate_core::policy::Policy;
+use quorate_runtime::clock::Clock;
 use quorate_simulation::Invariants;
 use tokio::sync::{mpsc, oneshot};
 use turmoil::{Result, Sim, net::TcpStream};
@@ -67,7 +67,7 @@ fn harden(nodes: u64, folder: &Path) -> Result<ApiKey> {
 impl World {
     /// Starts the nodes of a new cluster. Once in a process, after [`kernel::start`].
     pub(crate) fn new(nodes: u64, hardened: bool, folder: &Path) -> Result<Self> {
-        quorate_node::host::simulate(&Turmoil);
+        quorate_runtime::host::simulate(&Turmoil);
         let plan = Plan {
             name: "test.example/simulation".to_owned(),
             nodes: (1..=nodes).map(|id| machine::plan(id, id)).collect(),

@@ -51,6 +51,5 @@ pub use backend::{Backend, NodeBackend};
 pub use interface::{Api, ApiParts, Attester};
 pub use monitoring::metrics::recorder;
 use quorate_runtime::metric_table;
-pub use quorate_runtime::metric_table::metric_list;
 pub use server::serve::ServeError;
 pub use server::stopped::{Absence, Stopped};

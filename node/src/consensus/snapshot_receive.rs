@@ -18,6 +18,7 @@ use std::{
 use futures::{StreamExt, stream::BoxStream};
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 use prost::Message;
+use quorate_config::MIN_RESERVE;
 use quorate_proto::peer::v1 as pb;
 use tokio::{
     sync::{Mutex, MutexGuard, oneshot},
@@ -38,7 +39,6 @@ use super::{
 use crate::{
     activity::{Direction, Moving, Transfers},
     clock::Clock,
-    health::MIN_RESERVE,
     host,
     store::{
         free_bytes,

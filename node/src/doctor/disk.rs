@@ -7,7 +7,8 @@ use std::{
     time::Duration,
 };
 
-use super::{Finding, Verdict};
+use quorate_config::check::{Finding, Verdict};
+
 use crate::{clock::Clock, config::NodeConfig};
 
 /// Number of syncs to measure.

@@ -2,7 +2,9 @@
 
 use std::path::Path;
 
-use super::{Finding, disk, files, ports, system};
+use quorate_config::check::Finding;
+
+use super::{disk, files, ports, system};
 use crate::{
     agent::{AgentKey, PublicKey},
     clock::Clock,

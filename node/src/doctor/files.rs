@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
+use quorate_config::check::{Finding, Verdict};
 use quorate_core::position::Micros;
 
-use super::{Finding, Verdict};
 use crate::{
     clock::Clock,
     config::{NodeConfig, cluster::Cluster},

@@ -14,7 +14,3 @@ mod system;
 mod tests;
 
 pub use examine::examine;
-pub use quorate_config::{
-    check::{Finding, Verdict, operator_certificate},
-    client_address,
-};

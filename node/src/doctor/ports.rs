@@ -2,11 +2,11 @@
 
 use std::{net::SocketAddr, time::Duration};
 
+use quorate_config::check::Finding;
 use quorate_core::position::NodeId;
 use quorate_net::{http::probe, reachable};
 use tokio::net::TcpStream;
 
-use super::Finding;
 use crate::config::{NodeConfig, cluster::Cluster};
 
 /// How long a port may take to answer.
@@ -79,7 +79,7 @@ mod tests {
     use std::net::TcpListener;
 
     use super::*;
-    use crate::doctor::Verdict;
+    use quorate_config::check::Verdict;
 
     #[tokio::test]
     async fn a_port_that_is_taken_and_one_that_differs_are_found() {

@@ -2,9 +2,9 @@
 
 use std::fs;
 
+use quorate_config::check::{Finding, Verdict};
 use rustix::process::{Resource, getrlimit};
 
-use super::{Finding, Verdict};
 use crate::{config::NodeConfig, health::memory_limit};
 
 /// Files and connections that a node may need at once.

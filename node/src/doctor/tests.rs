@@ -1,6 +1,7 @@
 //! The doctor on the files of a real node folder, whole and with something planted into each of them.
 use std::{fs, os::unix::fs::PermissionsExt, path::PathBuf};
 
+use quorate_config::provision::{CONFIG_FILE, NodePlan, Plan, provision};
 use quorate_core::position::Micros;
 
 use super::*;
@@ -11,7 +12,6 @@ use crate::{
         check::node_certificates,
         cluster::{Cluster, SettingsFile},
     },
-    setup::provision::{CONFIG_FILE, NodePlan, Plan, provision},
 };
 
 const YEAR_S: u64 = 365 * 24 * 60 * 60;

@@ -24,8 +24,6 @@ pub use fault::Health;
 pub(crate) use links::{HIGH_LATENCY, Links, ProbeRound};
 pub use memory::MemoryStalls;
 pub(crate) use memory::memory_limit;
-pub use quorate_config::MIN_RESERVE;
-pub use quorate_runtime::abort;
 pub(crate) use stall::{Observation, Replica, Stall, StallDetector, Step, Uncertified};
 pub(crate) use stuck::{FollowerObservation, Stuck, StuckDetector};
 pub(crate) use vitals::Fitness;

@@ -1,5 +1,7 @@
 //! Why a node did not start, or ended.
 
+use quorate_config::WitnessError;
+
 use super::{directories::DirectoryRecordError, empty_directory::EmptyDirectoryError, open::OpenError};
 use crate::{
     consensus::{MembershipError, StartError},
@@ -7,7 +9,6 @@ use crate::{
     signer::SigningFault,
     store::faults::StoreFault,
     tls::ListenError,
-    witness::WitnessError,
 };
 
 /// Why a node did not start, or ended.

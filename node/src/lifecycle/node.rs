@@ -6,6 +6,8 @@ use std::{
     time::Duration,
 };
 
+use quorate_config::WitnessSettings;
+
 use super::{
     bootstrap::Bootstrap,
     equivocation,
@@ -37,7 +39,7 @@ use crate::{
     state_machine::{CheckpointSink as _, StateMachine},
     store::log::LogStore,
     throttle::{Load, Rates},
-    witness::{self, WitnessSettings},
+    witness,
 };
 
 /// What a node is started from.

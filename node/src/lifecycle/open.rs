@@ -7,6 +7,7 @@ use std::{
     sync::Arc,
 };
 
+use quorate_config::provision::{ProvisionError, read_seed};
 use quorate_core::{
     block::BlockKey,
     key::{CosignerKey, KeyError, SignatureType, VerifierKey},
@@ -22,7 +23,6 @@ use crate::{
         cluster::{Cluster, ClusterError},
     },
     health::memory_limit,
-    setup::provision::{ProvisionError, read_seed},
     signer::{ExternalKey, OwnKey},
     store::{
         self,

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use quorate_core::position::NodeId;
+use quorate_net::tls::CertificateEnds;
 
 use super::{
     error::RunError,
@@ -10,7 +11,6 @@ use super::{
     stopped::StatusPorts,
 };
 use crate::{
-    activity::CertificateEnds,
     clock::Clock,
     config::{NodeConfig, cluster::Cluster},
     tls::{self, ListenError, Listener, PeerIdentity, PeerSecurity, Reloader, Security},

@@ -4,6 +4,7 @@ use std::{future::Future, pin::pin, sync::Arc, time::Duration};
 
 use futures::future::{BoxFuture, LocalBoxFuture};
 use quorate_core::position::NodeId;
+use quorate_runtime::abort;
 use tokio::{sync::Notify, task::JoinSet};
 
 use super::{
@@ -25,7 +26,7 @@ use crate::{
     config::{Limits, NodeConfig, cluster::Cluster},
     consensus::Consensus,
     context::NodeContext,
-    health::{Health, abort},
+    health::Health,
     membership::known_peers::KnownPeers,
     peer::{Peers, SPOKEN, VersionCheck},
     store::log::DirectoryId,

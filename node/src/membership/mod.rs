@@ -49,7 +49,6 @@ mod start;
 pub use addresses::Move;
 pub use drop_ledger::Dropping;
 pub use freeze::{Freezing, Frozen};
-pub use quorate_config::invitation;
 pub use refusal::Refusal;
 pub use service::MembershipService;
 pub(crate) use start::start;

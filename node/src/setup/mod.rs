@@ -1,4 +1,4 @@
-//! Creates the files of a cluster: a new one ([`provision`]), or one that continues the history of another,
+//! Creates the files of a cluster: a new one ([`quorate_config::provision`]), or one that continues the history of another,
 //! restored from a backup ([`restore()`]) or recovered after the loss of a quorum ([`recover()`]). [`downgrade()`] prepares
 //! those of one node for the release before.
 //!
@@ -6,7 +6,7 @@
 //! old one. Each node's data directory contains that history before the node is started, as if it were a
 //! snapshot at the Raft entry 0 of term 0. To Raft this is an initialised group, so a node without the
 //! history gets a snapshot and never replays the log on an empty state. The cluster file names the sizes and
-//! roots that are continued ([`ContinuedFile`]); every start compares them. The first transaction of the new
+//! roots that are continued ([`quorate_config::ContinuedFile`]); every start compares them. The first transaction of the new
 //! cluster writes the lineage into `_system`, permanently.
 //!
 //! Everything is created beside its final place and renamed at the end: **if we crash** before that, there is
@@ -22,8 +22,6 @@ mod survivors;
 
 pub(crate) use continuation::check_history;
 pub use downgrade::{DowngradeError, downgrade};
-pub use quorate_config::{Continued, ContinuedFile, ContinuedLedgerFile, provision};
-pub use quorate_ledger::system::Lineage;
 pub use recover::{Recovered, Survivor, recover};
 pub use restore::{Restored, restore};
 pub use successor::ContinueError;

@@ -21,6 +21,8 @@ use futures::{
     future::{self, BoxFuture},
 };
 use prost::Message as _;
+use quorate_config::provision::{Plan, read_seed};
+use quorate_config::{ContinuedFile, ContinuedLedgerFile};
 use quorate_core::{
     checkpoint::Checkpoint,
     key::{LogKey, VerifierKey},
@@ -37,7 +39,7 @@ use tower::BoxError;
 use zeroize::Zeroizing;
 
 use super::{
-    ContinueError, ContinuedFile, ContinuedLedgerFile,
+    ContinueError,
     restore::next_number,
     successor::{check_plan, fit, make, membership},
     survivors::check_one_history,
@@ -46,7 +48,6 @@ use crate::{
     config::{NodeConfig, cluster::Cluster},
     consensus::ReplicatedState as _,
     conviction,
-    setup::provision::{Plan, read_seed},
     state_machine::{CheckpointSink, StateMachine},
     store::{
         faults::StoreFault,

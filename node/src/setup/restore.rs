@@ -3,6 +3,8 @@
 use std::path::Path;
 
 use quorate_archive::{Archive, ArchivedLedger, Block, Transaction};
+use quorate_config::provision::Plan;
+use quorate_config::{ContinuedFile, ContinuedLedgerFile};
 use quorate_core::answer::KeyRange;
 use quorate_core::{
     entry::Operation, name::LedgerName, policy::Policy, position::Micros, system::access::LEDGER_PREFIX,
@@ -14,12 +16,11 @@ use quorate_ledger::{
 };
 
 use super::{
-    ContinueError, ContinuedFile, ContinuedLedgerFile,
+    ContinueError,
     successor::{fit, make, membership, options},
 };
 use crate::{
     config::cluster::Cluster,
-    setup::provision::Plan,
     store::{
         faults::StoreFault,
         state::{Direction, Importer, ReadView, StateStore, Successor},
@@ -205,7 +206,8 @@ mod tests {
     use quorate_model::put;
 
     use super::*;
-    use crate::{config::cluster::SettingsFile, setup::provision::NodePlan};
+    use crate::config::cluster::SettingsFile;
+    use quorate_config::provision::NodePlan;
 
     /// Restores a backup whose `_system` ends with these transactions, each a list of keys and values.
     fn restore_ending_with(transactions: &[&[(&str, &[u8])]]) -> Result<Restored, ContinueError> {

@@ -4,14 +4,14 @@ use std::path::{Path, PathBuf};
 
 use prost::Message as _;
 use quorate_archive::{ArchiveError, NewDirectory, first_in};
+use quorate_config::ContinuedFile;
+use quorate_config::provision::{Plan, ProvisionError, provision_continuing};
 use quorate_core::position::Micros;
 use quorate_ledger::system::{Lineage, MAX_VALUE_LEN};
 
-use super::ContinuedFile;
 use crate::{
     config::cluster::Cluster,
     consensus::{self, Member, Membership},
-    setup::provision::{Plan, ProvisionError, provision_continuing},
     store::{
         faults::{OpenError, StoreFault},
         log::{Identity, LogConfig, LogFault, LogStore},

@@ -25,5 +25,4 @@ mod submitter;
 #[cfg(test)]
 mod tests;
 
-pub use settings::{WitnessError, WitnessSettings};
 pub use submitter::start;

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use quorate_base::http::tls;
-pub use quorate_config::{WitnessError, WitnessSettings};
+use quorate_config::{WitnessError, WitnessSettings};
 use quorate_core::key::VerifierKey;
 use rustls::ClientConfig;
 

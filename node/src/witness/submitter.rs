@@ -2,13 +2,14 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use quorate_config::{WitnessError, WitnessSettings};
 use quorate_core::{checkpoint::Checkpoint, hash::Hash, name::LedgerName, position::TreeSize};
 use tokio::sync::watch;
 
 use super::{
     connection::WitnessConnection,
     message::{self, NotCosigned, Reply},
-    settings::{self, Witness, WitnessError, WitnessSettings},
+    settings::{self, Witness},
 };
 use crate::{
     activity::{WitnessStatus, WitnessStatuses},

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_config::WitnessSettings;
 use quorate_core::{
     checkpoint::Checkpoint, hash::sha256, key::CosignerKey, note::SignedNote, position::TreeSize,
 };
@@ -13,7 +14,7 @@ use tokio::{
 use super::{
     connection::{WitnessAddress, WitnessConnection},
     message::{HttpAnswer, NotCosigned, Reply, read, request},
-    settings::{WitnessSettings, load},
+    settings::load,
 };
 
 fn key(seed: u8) -> CosignerKey {

@@ -9,6 +9,7 @@ use std::{
 };
 
 use futures::{FutureExt as _, future, stream::BoxStream};
+use quorate_config::cluster::Cluster;
 use quorate_core::{
     name::LedgerName,
     position::{Micros, NodeId, TreeSize},
@@ -17,8 +18,6 @@ use quorate_fixtures::ledger::replica::{CLUSTER_ID, START};
 use quorate_ledger::outcome::NewCheckpoint;
 use quorate_node::{
     blocks::Chain,
-    clock::Clock,
-    config::cluster::Cluster,
     consensus::{
         AppendAnswers, Consensus, ConsensusConfig, Member, PeerAnswer, PeerError, PeerTransport,
         ReplicatedState as _,
@@ -28,15 +27,16 @@ use quorate_node::{
     health::Health,
     signer::{Outbox, OwnKey, Signer},
     state_machine::StateMachine,
-    store::{
-        log::{Identity, LogConfig, LogStore},
-        state::{
-            Applied, StateOptions, StateStore, StoredCosignature,
-            fuzz::{Row, read_rows},
-        },
-    },
 };
 use quorate_proto::peer::v1 as pb;
+use quorate_runtime::clock::Clock;
+use quorate_store::{
+    log::{Identity, LogConfig, LogStore},
+    state::{
+        Applied, StateOptions, StateStore, StoredCosignature,
+        fuzz::{Row, read_rows},
+    },
+};
 use tempfile::TempDir;
 use tokio::sync::mpsc::UnboundedReceiver;
 

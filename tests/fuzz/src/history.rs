@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use prost::Message;
+use quorate_config::cluster::{Cluster, Member};
 use quorate_core::{
     block::BlockKey,
     checkpoint::Checkpoint,
@@ -25,7 +26,6 @@ use quorate_ledger::{
 };
 use quorate_node::{
     blocks::{Link, seal},
-    config::cluster::{Cluster, Member},
     consensus::{self, LogEntry, LogId, Membership, Payload, encode_membership},
 };
 

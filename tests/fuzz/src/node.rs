@@ -1,17 +1,15 @@
 //! The node's decoders that need no store. Those that are private have their targets beside them (`foundation/runtime/src/fuzz.rs`).
 
 use bytes::Bytes;
+use quorate_config::{
+    invitation::{Invitation, Terms},
+    provision::NodePlan,
+};
 use quorate_core::position::Micros;
 use quorate_fixtures::ledger::replica::CLUSTER_ID;
-use quorate_node::{
-    agent, api,
-    blocks::CarriedBlock,
-    consensus, http,
-    membership::invitation::{Invitation, Terms},
-    setup::provision::NodePlan,
-    store::{log, state},
-    witness,
-};
+use quorate_net::{agent, http};
+use quorate_node::{api, blocks::CarriedBlock, consensus, witness};
+use quorate_store::{log, state};
 
 use crate::{
     follower::TRUTH,

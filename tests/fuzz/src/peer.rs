@@ -19,9 +19,9 @@ use quorate_node::{
     blocks::{CarriedBlock, Link},
     consensus::{Consensus, LogEntry, LogId, Payload, Position, Refusal, Vote},
     signer::Requirement,
-    store::log::Bounds,
 };
 use quorate_proto::peer::v1::{self as pb, snapshot_answer, snapshot_chunk::Step};
+use quorate_store::log::Bounds;
 
 use crate::{
     choices::Choices,

@@ -9,15 +9,12 @@ use quorate_core::{
     state_tree::Query,
 };
 use quorate_ledger::view::ClusterState;
-use quorate_node::{
-    consensus::ReplicatedState as _,
-    state_machine::CheckpointSink as _,
-    store::{
-        faults::FaultKind,
-        state::{
-            LedgerView, ReadView, SnapshotError,
-            fuzz::{Row, erased_values, replace_rows},
-        },
+use quorate_node::{consensus::ReplicatedState as _, state_machine::CheckpointSink as _};
+use quorate_store::{
+    faults::FaultKind,
+    state::{
+        LedgerView, ReadView, SnapshotError,
+        fuzz::{Row, erased_values, replace_rows},
     },
 };
 

@@ -27,9 +27,9 @@ use quorate_node::{
     consensus::{PeerAnswer, PeerError, PeerTransport as _, RaftAnswer, RaftHandler, Refusal},
     peer::{Admission, EnrollError, Enrolled, Joined, PeerHandler, Peers, Unauthorized},
     signer::Outbox as _,
-    store::log::DirectoryId,
 };
 use quorate_proto::peer::v1 as pb;
+use quorate_store::log::DirectoryId;
 
 use crate::{
     lie::Lie,

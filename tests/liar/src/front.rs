@@ -2,7 +2,7 @@
 
 use futures::{StreamExt as _, stream::BoxStream};
 use quorate_core::system::hardening::HARDENING_KEY;
-use quorate_node::tls::{Limits, Listener, listen};
+use quorate_net::tls::{Limits, Listener, listen};
 use quorate_proto::v1::{
     self,
     ledger_client::LedgerClient,

@@ -14,18 +14,18 @@ use quorate_core::{
     system::login::Attestation,
 };
 use quorate_ledger::{apply::apply, block::Block, outcome::RequestOutcome};
+use quorate_net::tls::{Limits, listen};
 use quorate_node::{
     blocks::{CarriedBlock, Link, seal},
-    clock::Clock,
     consensus::{LogEntry, LogId, Payload, PeerTransport as _},
     peer::{self, HandlerSlot, Handlers, Peers},
-    store::{
-        log::{Identity, LogConfig, LogStore, next_index},
-        state::{ReadView, StateOptions, StateStore},
-    },
-    tls::{Limits, listen},
 };
 use quorate_proto::peer::v1 as pb;
+use quorate_runtime::clock::Clock;
+use quorate_store::{
+    log::{Identity, LogConfig, LogStore, next_index},
+    state::{ReadView, StateOptions, StateStore},
+};
 use quorate_tests::{
     clock::now,
     cluster::{Cluster, slow_elections},

@@ -21,10 +21,10 @@ use quorate_liar::{
     stolen::{Failure, Stolen},
     upstream::Upstream,
 };
+use quorate_net::tls::{Limits, listen};
 use quorate_node::{
     activity::RefusedPeers,
     peer::{self, HandlerSlot, Handlers, Peers, SPOKEN, VersionCheck},
-    tls::{Limits, listen},
 };
 
 /// Largest message between nodes.

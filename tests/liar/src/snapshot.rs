@@ -20,12 +20,12 @@ use quorate_ledger::{
     block::{Block, Put, Request, Write},
 };
 use quorate_node::consensus::Position;
-use quorate_node::store::{
+use quorate_proto::{peer::v1 as pb, v1::TransactionMeta};
+use quorate_store::{
     faults::StoreFault,
     log::{Identity, LogId},
     state::{StateCopy, StateOptions, StateStore},
 };
-use quorate_proto::{peer::v1 as pb, v1::TransactionMeta};
 
 use crate::{
     notes::{seconds, sign},

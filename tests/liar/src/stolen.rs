@@ -2,16 +2,14 @@
 
 use std::{error::Error, path::Path};
 
+use quorate_config::{NodeConfig, cluster::Cluster};
 use quorate_core::{
     block::BlockKey,
     key::{CosignerKey, LogKey},
     name::Origin,
     position::{Micros, NodeId},
 };
-use quorate_node::{
-    config::{NodeConfig, cluster::Cluster},
-    tls::{Credentials, PeerIdentity, PeerSecurity, PeerTls, Roots, Security, ServerTls, files},
-};
+use quorate_net::tls::{Credentials, PeerIdentity, PeerSecurity, PeerTls, Roots, Security, ServerTls, files};
 
 /// Any error: a liar that cannot start says why and ends.
 pub type Failure = Box<dyn Error + Send + Sync>;

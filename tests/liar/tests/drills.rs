@@ -220,7 +220,7 @@ fn recover(stage: &Stage, survivors: &[u64], out: &Path) -> Command {
     let mut command = Command::new(binary());
     command.args(["recover", "--i-understand", "test.example/cluster", "--out"]).arg(out);
     for id in survivors {
-        command.arg("--from").arg(stage.config(*id));
+        command.arg("--config").arg(stage.config(*id));
     }
     command
 }

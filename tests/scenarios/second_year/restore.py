@@ -92,7 +92,7 @@ def destroy_and_restore(work, _random):
     site, services, admin = work.site, work.services, work.site.admin
     earlier = work.latest
     update_spare_copies(services)
-    services.backup.shell.sh("quorate backup create --to nightly --recipients-file recipients")
+    services.backup.shell.sh("quorate backup create --out nightly --recipients-file recipients")
     write_what_will_be_lost(work)
     old_size, continuous = site.size("default"), services.backup.dir
     old_policy = f"--old-policy {site.first_day}/default.policy"

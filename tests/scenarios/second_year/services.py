@@ -127,7 +127,7 @@ class Backup(Service):
         return self.shell.dir / f"continuous-{self.site.id[:8]}"
 
     def command(self):
-        return f"quorate backup create --to {self.dir} --recipients-file recipients --follow --listen {self.address}"
+        return f"quorate backup create --out {self.dir} --recipients-file recipients --follow --listen {self.address}"
 
     def holds_writes_until(self, moment):
         return time.monotonic() - moment > metric(self.address, "quorate_backup_lag_seconds") > 0

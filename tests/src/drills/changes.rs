@@ -86,7 +86,7 @@ pub(super) async fn a_backup_is_restored_beside() -> Tally {
     let mut old = Scene::of_three().await;
     old.write("before").await;
     let backup = old.cluster.path().join("backup");
-    let create = Shell::of(&old.cluster).run(["backup", "create", "--to", &backup.display().to_string()]);
+    let create = Shell::of(&old.cluster).run(["backup", "create", "--out", &backup.display().to_string()]);
     old.tally.compare("exit code of backup create", create.code, 0);
     old.write("after").await;
     let restored = Cluster::made_by(3, |out| {

@@ -34,7 +34,7 @@ pub(super) async fn two_of_three_are_lost() -> Tally {
     let survivor = scene.cluster.nodes[&1].config.clone();
     let recovered = Cluster::made_by(3, |out| {
         let mut recover = Command::new(binary());
-        recover.args(["recover", "--i-understand", "test.example/cluster", "--from"]);
+        recover.args(["recover", "--i-understand", "test.example/cluster", "--config"]);
         recover.arg(&survivor).arg("--out").arg(out);
         recover
     });

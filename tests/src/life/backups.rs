@@ -77,7 +77,7 @@ pub(super) async fn full_backup(run: &mut Run) -> PathBuf {
     run.writers.wait_for(1).await;
     let since = now();
     let mut command = Command::new(binary());
-    command.args(["-o", "json", "backup", "create", "--to", path(&backup)]);
+    command.args(["-o", "json", "backup", "create", "--out", path(&backup)]);
     command.env_clear().envs(Shell::of(&run.cluster).variables());
     let memory = MemorySampler::start(&run.cluster);
     let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
@@ -119,7 +119,7 @@ pub(super) fn incremental_backup(
     plan: Plan,
 ) {
     let mut step = OpenStep::begin("the backup is continued with what was written since");
-    let mut create = quorate(&["backup", "create", "--to", path(backup)]);
+    let mut create = quorate(&["backup", "create", "--out", path(backup)]);
     let made = done(create.envs(Shell::of(cluster).variables()), plan);
     assert_eq!(made["incremental"], true, "{made}");
     step.note("leaves", number(&made["added"]));

@@ -78,7 +78,7 @@ fn a_ca_vouches_for_matching_names_while_their_certificates_are_valid() {
     issue(&cluster, &issuing, APP, until_s);
     let seen = fs::File::create(cluster.path().join("seen")).unwrap();
     let mut watch = app
-        .command("watch --from 0 --limit 2".split(' '))
+        .command("watch --since 0 --limit 2".split(' '))
         .stdout(seen)
         .stderr(Stdio::inherit())
         .spawn()

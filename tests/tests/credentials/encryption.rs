@@ -31,7 +31,7 @@ fn an_encrypted_backup_hides_keys_and_values_loses_erased_ones_and_restores() {
         "--recipient {} --recipients-file recipients.txt",
         sh(&shell, "age-keygen -y one.key").trim()
     );
-    let create = format!("backup create --to backup {recipients} -o json");
+    let create = format!("backup create --out backup {recipients} -o json");
     ok(&shell, "put secret-key-1 secret-value-1");
     ok(&shell, "put secret-key-2 secret-value-2");
     ok(&shell, &create);
@@ -42,7 +42,7 @@ fn an_encrypted_backup_hides_keys_and_values_loses_erased_ones_and_restores() {
     ok(&shell, "erase secret-key-1 --revision 1 --i-understand secret-key-1");
     assert_eq!(ok(&shell, &create).document()["erased"], "1");
     assert_eq!(sh(&shell, values), "secret-value-2\n");
-    says(&shell, "backup create --to backup", 2, "is encrypted to age1");
+    says(&shell, "backup create --out backup", 2, "is encrypted to age1");
     says(&shell, "backup verify backup", 2, "no identity was given");
     says(&shell, "backup verify backup --identity other.key", 2, "none of the given identities");
     ok(&shell, "backup verify backup --identity one.key");
@@ -52,12 +52,12 @@ fn an_encrypted_backup_hides_keys_and_values_loses_erased_ones_and_restores() {
 
     ok(&shell, &format!("backup export backup --out export --identity one.key {recipients}"));
     // Without recipients, the result is encrypted to the key that opened the source.
-    ok(&shell, "backup import export --to imported --identity two.key");
+    ok(&shell, "backup import export --out imported --identity two.key");
     ok(&shell, "backup export imported --out again --identity two.key");
     says(&shell, "backup verify imported --identity one.key", 2, "none of the given identities");
     ok(&shell, "backup export imported --out plain --identity two.key --unencrypted");
     ok(&shell, "ledger freeze default");
-    ok(&shell, &format!("ledger archive default --to archived {recipients}"));
+    ok(&shell, &format!("ledger archive default --out archived {recipients}"));
     assert!(
         ok(&shell, "ledger verify archived --identity one.key --key secret-key-2")
             .stdout

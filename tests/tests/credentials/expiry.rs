@@ -68,10 +68,10 @@ fn a_key_is_announced_in_the_last_quarter_of_its_life() {
     let operator = operator(&cluster);
     let app = machine(&cluster, "app").with("QUORATE_API_KEY_FILE", "app.key");
     let weekly = machine(&cluster, "weekly").with("QUORATE_API_KEY_FILE", "weekly.key");
-    ok(&operator, "access add app --role notary --ledger default --expires 1h --out app.key");
-    ok(&operator, "access add rotated --role reader --ledger default --expires 1h --out old.key");
+    ok(&operator, "access add app --role notary --ledger default --expires-in 1h --out app.key");
+    ok(&operator, "access add rotated --role reader --ledger default --expires-in 1h --out old.key");
     ok(&operator, "access key rotated --out new.key");
-    ok(&operator, "access add weekly --role notary --ledger default --expires 7d --out weekly.key");
+    ok(&operator, "access add weekly --role notary --ledger default --expires-in 7d --out weekly.key");
     assert!(!ok(&weekly, "put k v").stderr.contains("expires"));
     assert_eq!(warnings(&operator), [""; 0]);
 
@@ -92,11 +92,11 @@ fn a_replaced_or_expired_key_counts_only_while_it_is_in_use() {
         ok(
             &operator,
             &format!(
-                "access add {name} --role reader --ledger default --expires {lifetime} --out {name}.key"
+                "access add {name} --role reader --ledger default --expires-in {lifetime} --out {name}.key"
             ),
         );
     }
-    ok(&operator, "access key replaced --expires 90d --out next.key");
+    ok(&operator, "access key replaced --expires-in 90d --out next.key");
     assert_eq!(expiring(&cluster, "key"), 0);
 
     let later = advance_clock(&mut cluster, 7 * DAY_S);
@@ -198,7 +198,7 @@ fn the_ca_of_the_nodes_is_announced() {
 fn the_ca_of_a_sigstore_signer_is_announced_until_it_is_rotated() {
     let cluster = node();
     let operator = operator(&cluster);
-    let rule = "ci --identity ci@example.org --issuer https://example.org --ca ca.crt";
+    let rule = "ci --identity ci@example.org --issuer https://example.org --ca-file ca.crt";
     ok(&operator, "sigstore create --url http://127.0.0.1:1 --out log");
     fs::write(cluster.path().join("ca.crt"), ca_ending_in(20).pem()).unwrap();
     ok(&operator, &format!("sigstore allow {rule}"));

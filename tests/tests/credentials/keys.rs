@@ -78,7 +78,7 @@ fn the_duty_to_sign_survives_a_rotation_a_theft_and_a_restore() {
         ),
     );
     ok(&operator, "access revoke client --all");
-    ok(&operator, "backup create --to backup");
+    ok(&operator, "backup create --out backup");
 
     let restored = restore(&cluster, &[]);
     says(&Shell::of(&restored), "put k v", 1, "client may not");

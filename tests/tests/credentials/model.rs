@@ -294,7 +294,7 @@ impl World {
     }
 
     fn restore(&mut self) {
-        ok(&operator(&self.cluster), "backup create --to backup");
+        ok(&operator(&self.cluster), "backup create --out backup");
         self.cluster = restore(&self.cluster, &[]);
         self.is_issuer_disabled = self.rules.iter().any(Option::is_some);
         let valid = self.holders.iter_mut().filter(|holder| holder.standing == Standing::Valid);

@@ -83,7 +83,7 @@ fn a_person_logs_in_writes_is_named_in_the_trail_and_loses_access_with_the_group
     provider.ask("groups person-4711 eng release");
     log_in(&person, &mut provider, "person-4711");
     let mut watch = person
-        .command("watch -l builds --from 0 --limit 2".split(' '))
+        .command("watch -l builds --since 0 --limit 2".split(' '))
         .stdout(Stdio::null())
         .spawn()
         .unwrap();
@@ -121,7 +121,7 @@ fn a_person_logs_in_writes_is_named_in_the_trail_and_loses_access_with_the_group
     ok(&operator, &format!("{erase} --i-understand Person-4711@corp.example"));
     assert_eq!(ok(&operator, "access logins -o json").document()["logins"], json!([]));
     ok(&operator, "audit --dir audit --once --all-ledgers");
-    ok(&operator, "backup create --to backup");
+    ok(&operator, "backup create --out backup");
     ok(&operator, "backup verify backup");
     let action = ok(&operator, "access changes -o json").document()["changes"][0]["record"]
         .as_str()

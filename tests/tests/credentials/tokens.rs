@@ -69,7 +69,7 @@ fn two_clusters_with_one_url_have_year_long_tokens_that_outlast_a_restart_but_no
     ok(&operator, "access issuer remove dev");
     says(&jobs[1], "put k v", 1, "no longer accepts this login");
 
-    ok(&operator, "backup create --to backup");
+    ok(&operator, "backup create --out backup");
     let restored = restore(&cluster, &[]);
     let (operator, job) = (super::support::operator(&restored), machine(&restored, "job"));
     assert!(ok(&operator, "access issuer list").stdout.contains("quorate access issuer enable prod"));

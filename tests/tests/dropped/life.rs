@@ -30,14 +30,14 @@ async fn a_ledger_stays_dropped_and_readable_whatever_happens_to_the_cluster() {
     client.create_ledger(OLD).await.unwrap();
     let first = commit(&client, Transaction::new().put("key", "first").min_cosigners(3)).await;
     let first = first.checkpoint.unwrap().checkpoint().clone();
-    done(&shell, "backup create --to backup");
+    done(&shell, "backup create --out backup");
     // The first drop needs every node to have said that it knows the feature. A follower then misses the end of the ledger.
     let leader = cluster.leader(&client).await;
     let behind = if leader == 3 { 2 } else { 3 };
     cluster.kill(behind);
     commit(&client, Transaction::new().put("key", "last")).await;
     done(&shell, "ledger freeze old");
-    done(&shell, "ledger archive old --to archive");
+    done(&shell, "ledger archive old --out archive");
     if strace::available() {
         let mut killed = strace::killed_at("fsync", 2);
         killed.args(drop_line("archive").split(' ')).current_dir(shell.dir()).envs(shell.variables());
@@ -65,7 +65,7 @@ async fn a_ledger_stays_dropped_and_readable_whatever_happens_to_the_cluster() {
     is_readable(&cluster, cluster.policy_of_all(4), "all four").await;
 
     // The backup takes the end of the ledger from the archive, with a checkpoint of the new members.
-    done(&shell, "backup create --to backup");
+    done(&shell, "backup create --out backup");
     done(&shell, "backup verify backup");
     assert_eq!(done(&shell, "get key -l old --archive backup --raw").stdout, "last");
     cluster.kill_all();
@@ -79,7 +79,7 @@ async fn a_ledger_stays_dropped_and_readable_whatever_happens_to_the_cluster() {
     continues(&restored, &first).await;
     let mut recovered = Cluster::made_by(1, |out| {
         let mut command = Command::new(binary());
-        command.args(["recover", "--i-understand", "test.example/cluster", "--from"]);
+        command.args(["recover", "--i-understand", "test.example/cluster", "--config"]);
         command.arg(&cluster.nodes[&new].config).arg("--out").arg(out);
         command
     });

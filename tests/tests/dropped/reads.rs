@@ -91,7 +91,7 @@ async fn the_archive_gives_what_the_nodes_gave() {
     let before = everything(&client.ledger(OLD)).await;
     let mut subscription = client.ledger(OLD).subscribe(LogIndex::new(0)).stream();
     subscription.next().await.unwrap().unwrap();
-    done(&shell, "ledger archive old --to archive");
+    done(&shell, "ledger archive old --out archive");
     ends(&shell, &drop_line("archive"), 0, "is dropped at size 11");
     wait_until_freed(&cluster);
 
@@ -150,7 +150,7 @@ fn commands(cluster: &Cluster, shell: &Shell) {
         ("tx -l old 9", 0, "three"),
         ("verify --receipt receipt --policy old.policy", 0, "verified"),
         ("ledger list", 0, "old: dropped; its archive is at /"),
-        ("ledger archive old --to again", 2, "was dropped"),
+        ("ledger archive old --out again", 2, "was dropped"),
         ("ledger thaw old", 5, "final"),
         ("ledger create old", 1, "never used twice"),
         ("put -l old a b", 5, "was dropped"),

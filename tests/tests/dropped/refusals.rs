@@ -29,7 +29,7 @@ async fn a_ledger_stays_unless_its_archive_is_right() {
     client.create_ledger(OLD).await.unwrap();
     commit(&client, Transaction::new().put("secret", "to be erased")).await;
     done(&shell, "ledger freeze old");
-    done(&shell, "ledger archive old --to stale");
+    done(&shell, "ledger archive old --out stale");
     ends(&Shell::of(&cluster), &drop_line("stale"), 1, "is for administrators");
     ends(&shell, "ledger drop old --archive stale", 2, "--i-understand old");
     ends(&shell, "ledger drop _system --archive stale --dry-run", 2, "internal");
@@ -48,7 +48,7 @@ async fn a_ledger_stays_unless_its_archive_is_right() {
     assert!(!done(&shell, "scan -l _audit -o json").stdout.contains("password"));
     ends(&shell, &drop_line("stale"), 10, "is not the log of ledger old");
 
-    done(&shell, "ledger archive old --to archive");
+    done(&shell, "ledger archive old --out archive");
     let leaves = cluster.path().join("archive/old/leaves.jsonl");
     let refused = |words| drop(ends(&shell, &drop_line("archive"), 10, words));
     let before_erasure = fs::read_to_string(cluster.path().join("stale/old/leaves.jsonl")).unwrap();
@@ -74,19 +74,19 @@ async fn a_ledger_stays_unless_its_archive_is_right() {
 
     done(&shell, "untrust operator/operator.crt");
     done(&shell, "ledger freeze default");
-    done(&shell, "ledger archive default --to foreign");
+    done(&shell, "ledger archive default --out foreign");
     ends(&shell, &drop_line("foreign"), 10, "holds ledger default");
     ends(&shell, "ledger drop default --archive foreign --dry-run", 2, "holds untrusts");
     done(&shell, "ledger thaw default");
     done(&shell, "notarize operator/operator.crt --retrust");
     done(&shell, "ledger freeze default");
-    done(&shell, "ledger archive default --to lifted");
+    done(&shell, "ledger archive default --out lifted");
     done(&shell, "ledger drop default --archive lifted --dry-run");
 
     done(&shell, "ledger thaw default");
     done(&shell, "untrust pkg:npm/made-up@*");
     done(&shell, "ledger freeze default");
-    done(&shell, "ledger archive default --to ranges");
+    done(&shell, "ledger archive default --out ranges");
     ends(&shell, "ledger drop default --archive ranges --dry-run", 2, "notary/range/");
 }
 
@@ -113,12 +113,12 @@ async fn a_ledger_is_archived_in_an_object_store_and_read_from_there() {
     // What an interrupted upload of an earlier state has left.
     fs::create_dir_all(store.file("archive/old")).unwrap();
     fs::write(store.file("archive/old/checkpoint"), "an earlier one").unwrap();
-    ends(&shell, "ledger archive old --to s3://backups/archive", 2, "not empty");
+    ends(&shell, "ledger archive old --out s3://backups/archive", 2, "not empty");
     fs::write(store.file("archive/UPLOADING"), "").unwrap();
-    done(&shell, "ledger archive old --to s3://backups/archive");
+    done(&shell, "ledger archive old --out s3://backups/archive");
     assert!(!cluster.path().join("old.unfinished").exists() && !store.file("archive/UPLOADING").exists());
     fs::write(store.file("archive/UPLOADING"), "").unwrap();
-    ends(&shell, "ledger archive old --to s3://backups/archive", 2, "holds an archived ledger");
+    ends(&shell, "ledger archive old --out s3://backups/archive", 2, "holds an archived ledger");
     let leaves = store.file("archive/old/leaves.jsonl");
     let truncate = |bytes: Vec<u8>| bytes[..1_000].to_vec();
     changed(&leaves, truncate, || drop(ends(&shell, &drop_line("s3://backups/archive"), 10, "leaves.jsonl")));

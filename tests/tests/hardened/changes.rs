@@ -11,7 +11,7 @@ use crate::credentials::support::{ISSUER_URL, TokenSigner, machine, ok, operator
 fn administer(cluster: &Cluster, shell: &Shell, name: &str) {
     TokenSigner::new().write_keys(cluster, "keys.json");
     let step = |command: &str| ok(shell, &command.replace("NAME", name).replace("URL", ISSUER_URL));
-    step("access add NAME --role reader --ledger NAME --expires 1d");
+    step("access add NAME --role reader --ledger NAME --expires-in 1d");
     step("access key NAME");
     step("access grant NAME --role writer --ledger NAME");
     step("access issuer add NAME --url URL --client-id NAME --keys-file keys.json --name NAME --claim sub=a");
@@ -24,14 +24,14 @@ fn administer(cluster: &Cluster, shell: &Shell, name: &str) {
     step("erase -l NAME one --revision 1 --i-understand one");
     step("erase -l NAME --prefix two --i-understand NAME --max 1");
     says(shell, &format!("get -l {name} two"), 4, "erased");
-    step("ledger freeze NAME --reason full --expect-revision 0");
+    step("ledger freeze NAME --reason full --if-revision 0");
     step("ledger thaw NAME");
-    says(shell, &format!("ledger freeze {name} --expect-revision 0 -o json"), 1, "freeze_changed");
+    says(shell, &format!("ledger freeze {name} --if-revision 0 -o json"), 1, "freeze_changed");
     // A drop waits for a minute after the last write, so it gets a ledger without writes.
     step("ledger create NAME-old");
     step("ledger freeze NAME-old");
     step("ledger freeze NAME-old");
-    step("ledger archive NAME-old --to NAME-archive");
+    step("ledger archive NAME-old --out NAME-archive");
     step("ledger drop NAME-old --archive NAME-archive --i-understand NAME-old");
     step("ledger drop NAME-old --archive NAME-archive --i-understand NAME-old");
     assert_eq!(run(shell, &format!("put -l {name}-old k v")).code, 5);
@@ -54,7 +54,7 @@ fn an_api_key_administers_after_a_restart_and_can_revoke_itself() {
     cluster.kill_all();
     cluster.start_all();
     administer(&cluster, &alice, "first");
-    ok(&alice, "backup create --to backup");
+    ok(&alice, "backup create --out backup");
     // As in any cluster, the command cannot list the result once its key is revoked.
     says(&alice, "access revoke alice --all", 1, "not allowed");
     assert_eq!(shown_keys(&operator(&cluster)), ["operator valid", "alice revoked"]);
@@ -75,7 +75,7 @@ fn an_unlisted_certificate_and_a_login_have_no_administrative_power() {
     says(&operator, "access grant admins --role administrator", 0, "cannot make administrative changes");
     let login = machine(&cluster, "person").with("QUORATE_ID_TOKEN", signer.token("a", "q", 600));
     let login_key = ok(&login, "login -o json").document()["key_id"].as_str().unwrap().to_owned();
-    for command in ["ledger create old", "ledger freeze old", "ledger archive old --to old"] {
+    for command in ["ledger create old", "ledger freeze old", "ledger archive old --out old"] {
         ok(&operator, command);
     }
     let second = issue_operator(&cluster, "second");
@@ -126,8 +126,8 @@ fn a_signed_ledger_refuses_unsigned_credentials() {
         ok(&operator, "verify --receipt k.proof");
     }
     ok(&eraser, "erase k --revision 1 --i-understand k");
-    says(&operator, "hardening require-signatures default --off", 2, "because of the pattern def*");
-    ok(&operator, "hardening require-signatures def* --off");
+    says(&operator, "hardening require-signatures default --undo", 2, "because of the pattern def*");
+    ok(&operator, "hardening require-signatures def* --undo");
     ok(&ordinary, "put k w");
 }
 

@@ -31,10 +31,10 @@ fn a_successor_has_new_administrator_keys_and_the_same_signed_ledgers() {
     ok(&operator(&old), "hardening require-signatures default");
     ok(&operator(&old), "put k v");
     ok(&operator(&old), &format!("notarize {ARTIFACT}"));
-    ok(&operator(&old), "backup create --to backup");
+    ok(&operator(&old), "backup create --out backup");
     old.kill_all();
     for line in
-        ["backup restore backup", "recover --from node-1/quorate.toml --i-understand test.example/hardened"]
+        ["backup restore backup", "recover --config node-1/quorate.toml --i-understand test.example/hardened"]
     {
         let mut new = Cluster::made_by(2, |out| {
             let mut command = Shell::of(&old).command(line.split(' '));

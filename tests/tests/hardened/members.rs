@@ -13,7 +13,7 @@ fn nodes_are_added_replaced_and_removed() {
     says(&issue_operator(&cluster, "second"), "member remove 3", 1, NOT_LISTED);
     assert_eq!(cluster.new_node(), 4);
     cluster.forget(3);
-    says(&bob, "member replace 3 --by 4 --expect-epoch 9 -o json", 1, "epoch_changed");
+    says(&bob, "member replace 3 --by 4 --if-epoch 9 -o json", 1, "epoch_changed");
     ok(&bob, "member replace 3 --by 4");
     ok(&bob, "member replace 3 --by 4");
     assert_eq!(cluster.new_node(), 5);

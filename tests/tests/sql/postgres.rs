@@ -217,7 +217,7 @@ fn converts_format_1_and_follows_a_trail(shell: &Shell, postgres: &Postgres) {
     assert_eq!(postgres.try_query(renamed).as_deref(), Ok("trusted|trusted"));
 
     let select = "SELECT ledger, key, revision FROM events WHERE CAST(json ->> 'user' AS TEXT) = ?";
-    let erase = "quorate erase --from - --i-understand default --max 6";
+    let erase = "quorate erase --file - --i-understand default --max 6";
     run(&operator, 0, &format!(r#"quorate sql "{select}" --param 4711 -o json | {erase}"#));
     let erased = "SELECT count(*) FROM operations WHERE erased_in IS NOT NULL AND num_nonnulls(value, json, normalised_json) = 0";
     wait_for(postgres, erased, "6");

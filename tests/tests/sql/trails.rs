@@ -12,7 +12,7 @@ fn only_a_copy_that_lacks_a_dropped_ledger_needs_its_archive() {
     let ok = |commands: &str| run(&shell, 0, &format!("cd && {commands}"));
     ok("env -u QUORATE_LEDGER sh -c 'quorate trail create audit && quorate trail rotate audit'");
     ok(r#"quorate append '{"user": "ada"}' 'plain text' && quorate mirror sqlite:team.db --once"#);
-    ok("env -u QUORATE_LEDGER sh -c 'quorate ledger archive audit --to archive && \
+    ok("env -u QUORATE_LEDGER sh -c 'quorate ledger archive audit --out archive && \
         quorate ledger drop audit --archive archive --i-understand audit'");
     let query = r#"quorate sql -o json "SELECT ledger, log_index FROM events WHERE json ->> 'user' = 'ada'""#;
     let ran = ok(query);

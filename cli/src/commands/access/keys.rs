@@ -28,7 +28,7 @@ use crate::session::Session;
 #[derive(Debug, clap::Args)]
 pub(super) struct KeyArgs {
     /// Lifetime of the key, such as 90d [default: that of --certificate, or else until revoked]
-    #[arg(long = "expires-in", alias = "expires", value_name = "DURATION", value_parser = parse_nonzero_duration)]
+    #[arg(long = "expires-in", value_name = "DURATION", value_parser = parse_nonzero_duration)]
     expires: Option<Duration>,
     /// Description of the key; stored permanently and shown by `access list`
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]

@@ -44,11 +44,11 @@ pub(crate) struct Args {
     until: Option<Micros>,
 
     /// How long the exception lasts, such as 12h or 14d
-    #[arg(long = "expires-in", alias = "for", value_name = "DURATION", value_parser = parse_nonzero_duration)]
+    #[arg(long = "expires-in", value_name = "DURATION", value_parser = parse_nonzero_duration)]
     duration: Option<Duration>,
 
     /// End the exception now
-    #[arg(long = "undo", alias = "end", conflicts_with = "reason")]
+    #[arg(long = "undo", conflicts_with = "reason")]
     end: bool,
 
     /// Why the artifact is exempt; `quorate explain` shows it

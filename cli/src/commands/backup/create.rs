@@ -50,11 +50,11 @@ AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. For providers other than Amazon, al
 AWS_ENDPOINT_URL, and AWS_ALLOW_HTTP=true if that URL uses http://.")]
 pub(super) struct Args {
     /// Destination: a directory or s3://BUCKET/PREFIX that is empty or holds an earlier backup of this cluster
-    #[arg(long = "out", alias = "to", value_name = "PLACE")]
+    #[arg(long = "out", value_name = "PLACE")]
     to: Location,
 
     /// Read from this node only [default: any]
-    #[arg(long = "node", alias = "replica", value_name = "ID", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long = "node", value_name = "ID", value_parser = clap::value_parser!(u64).range(1..))]
     replica: Option<u64>,
 
     /// Keep the backup up to date until the command is stopped

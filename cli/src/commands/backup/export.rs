@@ -42,7 +42,7 @@ pub(super) struct ImportArgs {
     export: PathBuf,
 
     /// Destination of the backup: a directory or s3://BUCKET/PREFIX; must be empty or not exist
-    #[arg(long = "out", alias = "to", value_name = "PLACE")]
+    #[arg(long = "out", value_name = "PLACE")]
     to: Location,
 
     #[command(flatten)]

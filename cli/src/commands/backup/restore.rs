@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use quorate_archive_s3::Location;
 use quorate_base::time::clock;
 use quorate_config::cluster::Cluster;
-use quorate_node::setup::{ContinueError, Lineage, restore};
+use quorate_core::system::lineage::Lineage;
+use quorate_node::setup::{ContinueError, restore};
 use serde::Serialize;
 
 use super::destination::discard_on_signal;

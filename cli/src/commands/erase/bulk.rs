@@ -43,7 +43,7 @@ pub(super) struct Args {
     older_than: Option<Micros>,
 
     /// Erase the values in this list, or - for stdin: CSV, JSON Lines or JSON with the columns key, revision and optionally ledger
-    #[arg(long = "file", alias = "from", value_name = "FILE")]
+    #[arg(long = "file", value_name = "FILE")]
     from: Option<PathBuf>,
 
     /// Accept a list without any text, which is otherwise taken for the output of a failed query
@@ -75,7 +75,7 @@ pub(super) struct Args {
     dry_run: bool,
 
     /// Save all selected keys and revisions to this CSV file, which --file reads
-    #[arg(long = "out", alias = "save", value_name = "FILE")]
+    #[arg(long = "out", value_name = "FILE")]
     save: Option<PathBuf>,
 }
 

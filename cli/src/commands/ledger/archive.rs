@@ -26,7 +26,7 @@ pub(super) struct Args {
     #[arg(value_name = "NAME")]
     name: String,
     /// Output directory or s3://BUCKET/PREFIX; must be empty or not exist
-    #[arg(long = "out", alias = "to", value_name = "DIR")]
+    #[arg(long = "out", value_name = "DIR")]
     to: Location,
     /// Directory in which an archive for an object store is prepared; needs room for about twice the ledger
     #[arg(long, value_name = "DIR", default_value = ".")]

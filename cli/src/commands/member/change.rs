@@ -14,13 +14,7 @@ use crate::session::Session;
 #[derive(Debug, clap::Args)]
 pub(super) struct Change {
     /// Proceed only if this is still the current epoch (see `member list`), to guard against concurrent membership changes
-    #[arg(
-        long = "if-epoch",
-        alias = "expect-epoch",
-        value_name = "EPOCH",
-        default_value = "0",
-        hide_default_value = true
-    )]
+    #[arg(long = "if-epoch", value_name = "EPOCH", default_value = "0", hide_default_value = true)]
     pub(super) expect_epoch: u64,
     /// How long to wait for the change; the change continues after the wait ends
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = parse_nonzero_duration)]

@@ -28,7 +28,7 @@ pub(super) struct Args {
     #[arg(long, value_name = "ADDRESS")]
     listen: Option<IpAddr>,
     /// Lifetime of the invitation, at most 7 days
-    #[arg(long = "expires-in", alias = "valid", value_name = "DURATION", default_value = "1h", value_parser = parse_nonzero_duration)]
+    #[arg(long = "expires-in", value_name = "DURATION", default_value = "1h", value_parser = parse_nonzero_duration)]
     valid: Duration,
     /// Write the invitation to this file (mode 0600) instead of stdout
     #[arg(long, value_name = "FILE")]

@@ -4,7 +4,8 @@ use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 
 use quorate_config::{ConfigError, Log, LogFormat, NodeConfig};
-use quorate_node::{log_filter, stages};
+use quorate_node::stages;
+use quorate_runtime::log_filter;
 use tracing_subscriber::{EnvFilter, filter::ParseError, reload};
 
 use crate::error::CliError;

@@ -95,7 +95,7 @@ struct RuleArgs {
     issuer: Option<String>,
 
     /// Root and intermediate certificates of the certificate authority (PEM)
-    #[arg(long = "ca-file", alias = "ca", value_name = "FILE")]
+    #[arg(long = "ca-file", value_name = "FILE")]
     ca: Option<PathBuf>,
 
     /// The trusted_root.json of the Sigstore instance that the signer uses, or JSON Lines of several; - for stdin

@@ -45,7 +45,7 @@ pub(crate) struct Args {
     interval: Duration,
 
     /// Exit after this many refreshes; rates are shown from the second refresh on
-    #[arg(short = 'n', long = "limit", alias = "count", value_name = "N", value_parser = parse_count)]
+    #[arg(short = 'n', long = "limit", value_name = "N", value_parser = parse_count)]
     count: Option<NonZeroU64>,
 }
 

@@ -300,12 +300,6 @@ impl IssuerRecord {
             None => Ok(()),
         }
     }
-
-    /// Like [`Self::validate`], with the error as text.
-    #[deprecated = "use `validate`"]
-    pub fn check(&self, cluster: &ClusterId) -> Result<(), String> {
-        self.validate(cluster).map_err(|error| error.to_string())
-    }
 }
 
 /// Checks that keys may be fetched from a URL: with TLS, or from this machine.
@@ -326,12 +320,6 @@ pub fn validate_url(url: &str) -> Result<(), UrlError> {
         return Ok(());
     }
     Err(UrlError { url: url.to_owned() })
-}
-
-/// Like [`validate_url`], with the error as text.
-#[deprecated = "use `validate_url`"]
-pub fn check_url(url: &str) -> Result<(), String> {
-    validate_url(url).map_err(|error| error.to_string())
 }
 
 /// Why an [`IssuerRecord`] is invalid.

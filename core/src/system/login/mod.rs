@@ -17,8 +17,6 @@ mod tests;
 mod token;
 
 pub use attestation::{LoginStatement, attestations_needed};
-#[expect(deprecated, reason = "released applications use it")]
-pub use issuer::check_url;
 pub use issuer::{
     ISSUER_PREFIX, IssuerError, IssuerRecord, MAX_KEYS, UrlError, is_same_issuer, issuer_key, validate_url,
 };

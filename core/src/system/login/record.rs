@@ -139,12 +139,6 @@ impl LoginRecord {
         }
         Ok(())
     }
-
-    /// Like [`Self::validate`], with the error as text.
-    #[deprecated = "use `validate`"]
-    pub fn check(&self, cluster: &ClusterId, token: &TokenId, time: Micros) -> Result<(), String> {
-        self.validate(cluster, token, time).map_err(|error| error.to_string())
-    }
 }
 
 /// Why a [`LoginRecord`] is invalid.

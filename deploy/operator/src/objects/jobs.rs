@@ -19,7 +19,7 @@ fn backup_pod<'a>(cluster: &'a QuorateCluster, target: &Location) -> PodBuilder<
 }
 
 fn arguments(recipients: &[String]) -> Value {
-    let mut arguments = ["backup", "create", "--to", "$(BACKUP)"].map(str::to_owned).to_vec();
+    let mut arguments = ["backup", "create", "--out", "$(BACKUP)"].map(str::to_owned).to_vec();
     arguments.extend(recipients.iter().map(|recipient| format!("--recipient={recipient}")));
     json!(arguments)
 }

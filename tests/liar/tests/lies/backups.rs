@@ -45,7 +45,7 @@ pub(crate) async fn an_altered_backup(liar: &str) -> Row {
     put(&stage.honest("writer").ledger("default"), "k", &value).await;
     let shell = Shell::of(&stage.cluster);
     let (backup, out) = (stage.folder("backup").display().to_string(), stage.folder("restored"));
-    let created = shell.run(["backup", "create", "--to", &backup]);
+    let created = shell.run(["backup", "create", "--out", &backup]);
     assert_eq!(created.code, 0, "{}", created.stderr);
     let verify = || shell.run(["backup", "verify", &backup]);
     assert_eq!(verify().code, 0, "as it was made, it is good");

@@ -17,7 +17,7 @@ use quorate_liar::{
     leader::{FOLLOWERS, Leader},
     row::Row,
 };
-use quorate_node::tls::ClientChain;
+use quorate_net::tls::ClientChain;
 use quorate_proto::peer::v1::AttestLoginRequest;
 use quorate_tests::cluster::Cluster;
 use rustls::crypto::ring::sign::any_supported_type;

@@ -23,8 +23,8 @@ use quorate_ledger::{
     system::{LedgerRecord, ledger_key},
 };
 use quorate_liar::{leader::Leader, row::Row};
-use quorate_node::clock::Clock;
 use quorate_proto::v1::TransactionMeta;
+use quorate_runtime::clock::Clock;
 use rustls::{SignatureScheme, crypto::ring::sign::any_supported_type};
 use rustls_pki_types::{PrivateKeyDer, pem::PemObject as _};
 
