@@ -62,11 +62,8 @@ func (c *Client) surveyRestore(ctx context.Context, policy *formats.Policy) (isP
 		err      error
 	}
 	replicas := c.pool.All(ctx)
-	results, configured := make(chan result, len(replicas)), 0
+	results := make(chan result, len(replicas))
 	for _, replica := range replicas {
-		if replica.IsConfigured() {
-			configured++
-		}
 		go func() {
 			response, err := replica.GetMany(ctx, &pb.GetManyRequest{
 				Ledger: formats.SystemLedger, Keys: [][]byte{[]byte(restoreKeys[0]), []byte(restoreKeys[1])},
@@ -75,7 +72,7 @@ func (c *Client) surveyRestore(ctx context.Context, policy *formats.Policy) (isP
 			results <- result{replica, response, err}
 		}()
 	}
-	absences, unproven := 0, errors.New("no node responded")
+	unproven = errors.New("no node responded")
 	for range replicas {
 		r := <-results
 		if r.err != nil {
@@ -85,10 +82,6 @@ func (c *Client) surveyRestore(ctx context.Context, policy *formats.Policy) (isP
 		switch awaits, err := c.verifyRestore(policy, r.response); {
 		case err != nil:
 			unproven = fmt.Errorf("%s: %w", r.replica.Address, err)
-			// One node could list several addresses of its own, so only the configured ones count.
-			if r.replica.IsConfigured() && len(r.response.Answers) > 0 && r.response.Answers[0].GetItem() == nil {
-				absences++
-			}
 		case !awaits:
 			c.isRestoreSettled.Store(true)
 			return false, nil
@@ -97,9 +90,8 @@ func (c *Client) surveyRestore(ctx context.Context, policy *formats.Policy) (isP
 			defer time.AfterFunc(acceptanceTimeout, cancel).Stop()
 		}
 	}
-	// A policy that names only external witnesses cannot prove anything about a system ledger that they do not follow.
-	if isPending || (len(policy.Replicas()) == 0 && absences > configured/2) {
-		return isPending, nil
+	if isPending {
+		return true, nil
 	}
 	return false, unproven
 }

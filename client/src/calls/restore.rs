@@ -31,9 +31,6 @@ enum Survey {
     /// The cluster was never restored, or its restore is accepted.
     Final(Option<RestoreRecord>),
     Pending(RestoreRecord),
-    /// No response is proven. A majority knows no restore, but runs a release that hides `_system` from anonymous clients, or lacks
-    /// the witnesses that the policy requires.
-    NotClaimed,
     Undecided(String),
 }
 
@@ -56,7 +53,6 @@ impl Client {
         match survey {
             Survey::Final(record) => Ok(self.shared.final_restore.get_or_init(|| record).clone()),
             Survey::Pending(record) => Ok(Some(record)),
-            Survey::NotClaimed => Ok(None),
             Survey::Undecided(last) => {
                 let last = format!("no node proves whether the cluster was restored: {last}");
                 Err(Error::Unavailable { outcome: Outcome::NotDone, attempts: 2, last })
@@ -85,47 +81,31 @@ impl Client {
         shared.membership.update(&shared.replicas).await?;
         let policy = self.policy();
         shared.membership.convictions.load(&policy)?;
-        let named = shared.replicas.distinct();
-        let nodes = policy.replicas(self.cluster()).count().max(named.len());
+        let nodes = policy.replicas(self.cluster()).count().max(shared.replicas.distinct().len());
         let replicas = shared.replicas.with_unlisted(nodes).await;
         let ask = async |replica| (replica, restore_request().probe(replica, shared.settings.timeout).await);
         let mut responses: FuturesUnordered<_> = replicas.iter().map(|replica| ask(&**replica)).collect();
-        let is_anonymous = shared.replicas.identity().key_id().is_none();
         let mut pending = None;
-        let mut unproven_absences = 0;
         let mut last = "no node responded".to_owned();
         loop {
             let limit = if pending.is_some() { ACCEPTANCE_TIMEOUT } else { shared.settings.timeout };
             let Ok(Some((replica, response))) = tokio::time::timeout(limit, responses.next()).await else {
                 break;
             };
-            let claims_absence = match response {
+            match response {
                 Ok(response) => {
-                    let is_absent = response.answers.first().is_some_and(|answer| answer.item.is_none());
                     let parse = |note: &str| SignedNote::parse(&shared.membership.convictions.strip(note));
                     match verify::restore(&policy, self.cluster(), response, parse) {
                         Ok(Some(record)) if !record.accepted => pending = Some(record),
                         Ok(record) => return Ok(Survey::Final(record)),
                         Err(problem) => last = format!("{}: {problem}", replica.endpoint()),
                     }
-                    is_absent && policy.replicas(self.cluster()).count() == 0
                 }
-                Err(failure) => {
-                    let error = failure.into_error(1, Outcome::NotDone);
-                    last = error.to_string();
-                    // Nodes of every release reject an invalid key, so that says nothing about the cluster.
-                    error.denial().is_some_and(|reason| is_anonymous || reason != "unauthenticated")
-                }
-            };
-            // One node could list several addresses of its own.
-            let is_named = named.iter().any(|named| named.endpoint() == replica.endpoint());
-            unproven_absences += usize::from(claims_absence && is_named);
+                // A denial carries no proof, so it never counts as the absence of a restore.
+                Err(failure) => last = failure.into_error(1, Outcome::NotDone).to_string(),
+            }
         }
-        Ok(match pending {
-            Some(record) => Survey::Pending(record),
-            None if unproven_absences > nodes / 2 => Survey::NotClaimed,
-            None => Survey::Undecided(last),
-        })
+        Ok(pending.map_or(Survey::Undecided(last), Survey::Pending))
     }
 }
 

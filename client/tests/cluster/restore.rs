@@ -62,12 +62,13 @@ async fn a_majority_does_not_decide_under_a_stricter_policy() {
 }
 
 #[tokio::test]
-async fn only_a_majoritys_denial_of_an_anonymous_client_stands_for_an_earlier_release() {
+async fn denials_do_not_prove_that_the_cluster_was_never_restored() {
     let cluster = serving(false, None).await;
-    cluster.nodes[0].state().mode = Mode::Denying;
-    assert!(asking(&cluster.all()).await.is_err());
-    cluster.nodes[1].state().mode = Mode::Denying;
-    assert_eq!(asking(&cluster.all()).await.unwrap(), None);
+    for node in &cluster.nodes {
+        node.state().mode = Mode::Denying;
+        let result = asking(&cluster.all()).await;
+        assert!(matches!(result, Err(Error::Unavailable { .. })), "{result:?}");
+    }
 }
 
 #[tokio::test]
@@ -82,6 +83,6 @@ async fn the_rejection_of_a_key_says_nothing_about_the_cluster() {
         let builder = front.builder().endpoints(["https://localhost:1", "https://localhost:2"]);
         builder.ca_pem(authority.pem.clone())
     };
-    assert_eq!(builder().build().unwrap().restore().await.unwrap(), None);
+    assert!(builder().build().unwrap().restore().await.is_err());
     assert!(builder().api_key(key).build().unwrap().restore().await.is_err());
 }

@@ -58,9 +58,6 @@ type Replica struct {
 	node uint64
 }
 
-// IsConfigured reports whether the address is one of the client's endpoints, as opposed to one that a node has named.
-func (r *Replica) IsConfigured() bool { return r.isConfigured }
-
 // Pool holds the connections to a cluster.
 type Pool struct {
 	config Config
