@@ -44,8 +44,8 @@ pub use checkpoint::{CheckpointParts, LeafAt};
 pub use decoded::decode_entry;
 pub use entry::EntryParts;
 pub use error::{WireError, WireProblem};
-pub use fixed::{hash_from_wire, path_from_wire, path_to_wire, salt_from_wire};
+pub use fixed::{path_from_wire, path_to_wire, salt_from_wire};
 pub use item::ItemParts;
 pub use open_rules::{OpenRule, refuse_open_rules};
 #[cfg(feature = "grpc")]
-pub use status::{Reader, detail, encoded_for, status};
+pub use status::{detail, status};

@@ -43,7 +43,7 @@ const CONNECTION_WINDOW: u32 = 16 << 20;
 /// Calls that may wait for their turn on a connection.
 const QUEUE: usize = 4096;
 
-/// How this library names itself. Nodes encode errors in another way for its release 0.1.0, which has no name.
+/// How this library names itself. Nodes leave it to this library to notice a reused idempotency key, because it does so with proof.
 const USER_AGENT: &str = concat!(env!("CARGO_PKG_NAME"), "/", env!("CARGO_PKG_VERSION"));
 
 /// The address of a replica, as the user wrote it and as it is dialled.

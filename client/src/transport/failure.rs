@@ -153,14 +153,11 @@ mod tests {
     }
 
     #[test]
-    fn both_encodings_of_a_detail_are_read() {
+    fn a_refusal_names_the_leader() {
         let detail = ErrorDetail { reason: NOT_LEADER.to_owned(), leader: 3, ..ErrorDetail::default() };
-        for reader in [convert::Reader::FirstRelease, convert::Reader::Standard] {
-            let status = convert::status(Code::FailedPrecondition, "ask node 3", &detail);
-            let status = convert::encoded_for(status, reader);
-            let failure = failure(&"https://a:1".into(), &status);
-            assert!(matches!(failure, Failure::NotLeader { leader: Some(id), .. } if id == NodeId::new(3)));
-        }
+        let status = convert::status(Code::FailedPrecondition, "ask node 3", &detail);
+        let failure = failure(&"https://a:1".into(), &status);
+        assert!(matches!(failure, Failure::NotLeader { leader: Some(id), .. } if id == NodeId::new(3)));
     }
 
     #[test]

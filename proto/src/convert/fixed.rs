@@ -9,14 +9,6 @@ use super::{WireError, WireProblem};
 /// Longest path of any tree: a tree has at most 2^64 leaves.
 const MAX_PATH: usize = 64;
 
-/// Reads a hash: exactly 32 bytes.
-///
-/// # Errors
-/// [`WireProblem::HashLength`].
-pub fn hash_from_wire(field: &str, bytes: &[u8]) -> Result<Hash, WireError> {
-    Hash::try_from(bytes).map_err(|_| WireError::new(field, WireProblem::HashLength { got: bytes.len() }))
-}
-
 /// Reads a path of hashes.
 ///
 /// # Errors

@@ -155,19 +155,7 @@ fn messages_of_a_stream_of_commits_keep_their_bytes() {
 fn a_status_carries_its_detail() {
     let sent = v1::ErrorDetail { reason: "not_leader".to_owned(), leader: 3, ..v1::ErrorDetail::default() };
     let status = status(Code::FailedPrecondition, "ask node 3", &sent);
-    assert_eq!(detail(&status), Some(sent.clone()));
-    let bare = encoded_for(status, Reader::FirstRelease);
-    assert_eq!((bare.code(), bare.message()), (Code::FailedPrecondition, "ask node 3"));
-    assert_eq!(bare.details(), b"\x0a\x0anot_leader\x18\x03", "what release 0.1.0 reads");
-    assert_eq!(detail(&bare), Some(sent));
-    for alone in [
-        v1::ErrorDetail { field: "f".to_owned(), ..v1::ErrorDetail::default() },
-        v1::ErrorDetail { no_effect: true, ..v1::ErrorDetail::default() },
-    ] {
-        let bytes = prost::Message::encode_to_vec(&alone);
-        let status = tonic::Status::with_details(Code::Internal, "", bytes.into());
-        assert_eq!(detail(&status), Some(alone), "without a reason");
-    }
+    assert_eq!(detail(&status), Some(sent));
     assert_eq!(detail(&tonic::Status::unavailable("gone")), None);
 }
 
@@ -179,6 +167,4 @@ fn a_status_is_encoded_as_grpc_libraries_expect() {
         type.googleapis.com/quorate.v1.ErrorDetail\x12\x03\x0a\x01r";
     let status = status(Code::FailedPrecondition, "m", &sent);
     assert_eq!(status.details(), expected);
-    let both = encoded_for(status, Reader::Lenient);
-    assert_eq!(both.details(), [b"\x0a\x01r", expected.as_slice()].concat());
 }

@@ -3,7 +3,7 @@
 use std::{path::Path, sync::Arc, time::Duration};
 
 use hyper_util::rt::TokioIo;
-use quorate_proto::v1::{ErrorDetail, ledger_client::LedgerClient};
+use quorate_proto::v1::ledger_client::LedgerClient;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject as _};
 use tokio::net::TcpStream;
@@ -72,8 +72,8 @@ impl Upstream {
 
 /// Whether another node may answer.
 fn is_elsewhere(status: &Status) -> bool {
-    let detail = <ErrorDetail as prost::Message>::decode(status.details());
-    status.code() == Code::Unavailable || detail.is_ok_and(|detail| detail.reason == "not_leader")
+    let detail = quorate_proto::convert::detail(status);
+    status.code() == Code::Unavailable || detail.is_some_and(|detail| detail.reason == "not_leader")
 }
 
 fn channel(address: &str, tls: &TlsConnector) -> Result<LedgerClient<Channel>, Failure> {

@@ -2,7 +2,7 @@
 //! and a node that notices a reused idempotency key for them.
 
 use quorate_proto::{
-    convert::{self, Reader, detail, encoded_for},
+    convert::{self, detail},
     v1::{self, KeyState, OperationKind, ledger_client::LedgerClient, ledger_server::Ledger},
 };
 use tonic::{Code, Status, transport::Channel};
@@ -110,12 +110,8 @@ async fn channel(address: std::net::SocketAddr, agent: Option<&'static str>) -> 
 }
 
 #[tokio::test]
-async fn each_caller_gets_errors_in_the_encoding_that_it_reads() {
-    for (agent, reader) in [
-        (None, Reader::FirstRelease),
-        (Some("an-app grpc-go/1.81.0"), Reader::Lenient),
-        (Some("quorate-client/0.2.0"), Reader::Standard),
-    ] {
+async fn every_caller_gets_errors_in_the_standard_encoding() {
+    for agent in [None, Some("an-app grpc-go/1.81.0"), Some("quorate-client/0.3.0")] {
         let world = World::with(Limits { message_bytes: 64 << 10, ..Limits::default() }).await;
         let (address, end) = serving(&world).await;
         let mut client = LedgerClient::new(channel(address, agent).await);
@@ -123,7 +119,7 @@ async fn each_caller_gets_errors_in_the_encoding_that_it_reads() {
             let (reason, _, no_effect) = reason.row();
             let (reason, field) = (reason.to_owned(), field.to_owned());
             let detail = v1::ErrorDetail { reason, field, no_effect, ..v1::ErrorDetail::default() };
-            let expected = encoded_for(convert::status(code, status.message(), &detail), reader);
+            let expected = convert::status(code, status.message(), &detail);
             assert_eq!(
                 (status.code(), status.details()),
                 (code, expected.details()),
