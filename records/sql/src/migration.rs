@@ -1,4 +1,4 @@
-//! Converts a copy of an earlier format, or presents one of format 1 in the current format without changing it.
+//! Converts a copy of an earlier format.
 
 use std::borrow::Cow;
 
@@ -18,7 +18,7 @@ pub(crate) async fn migrate(database: &mut Database, inventory: &mut Inventory) 
     if is_single {
         database.run(&dialect.create_table(&LEDGERS)).await?;
         database.convert_tables(&ledger).await?;
-        database.run(&Dialect::create_indexes(Format::CURRENT)).await?;
+        database.run(&Dialect::create_indexes()).await?;
         normalise_json(database, &ledger).await?;
         // SQLite has copied its tables, and a purge returns the space of the old ones.
         inventory.needs_purge |= dialect == Dialect::Sqlite;
@@ -43,16 +43,6 @@ fn replace_views(dialect: Dialect) -> String {
                 + &views.map(|(name, query)| format!("CREATE OR REPLACE VIEW {name} AS {query};")).concat()
         }
     }
-}
-
-/// Adds the missing columns for this connection only, so that a reader can verify a copy that an earlier release maintains. Must
-/// be called in a transaction that is rolled back.
-pub(crate) async fn present(database: &mut Database, inventory: &Inventory) -> Result<(), Error> {
-    let ledger = format!("CAST('{}' AS text) AS ledger", only_ledger(inventory));
-    let added =
-        format!("*, CAST(NULL AS text) AS normalised_json, CAST(NULL AS text) AS erased_in, {ledger}");
-    database.shadow("log", &format!("*, {ledger}"), "true").await?;
-    database.shadow("operations", &added, "true").await
 }
 
 /// It is empty only if there are no rows.

@@ -6,7 +6,7 @@ use quorate_core::mark::Stamp;
 /// in an SBOM, because verification would otherwise report older copies as modified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Format {
-    /// It lacks `copy_ledgers` and the [added columns](ADDED_COLUMNS). It can be verified, and an update converts it.
+    /// It lacks `copy_ledgers` and the [added columns](ADDED_COLUMNS). An update converts it.
     SingleLedger = 1,
     /// Its views lack the [names](RENAMED_COLUMNS) that tell a record from a verdict, and show records that confer no trust. It can
     /// be verified, and an update converts it.
@@ -180,6 +180,9 @@ pub(crate) fn in_ledgers(ledgers: &[impl AsRef<str>]) -> String {
     format!("ledger || '' IN ({})", names.join(", "))
 }
 
+/// The tables, without those of the index.
+pub(crate) const TABLES: [Table; 6] = [STATUS, LOG, OPERATIONS, DOCUMENTS, SBOM_COMPONENTS, LEDGERS];
+
 impl Format {
     pub(crate) const CURRENT: Self = Self::RecordedStatus;
 
@@ -191,15 +194,6 @@ impl Format {
         [Self::SingleLedger, Self::Trail, Self::RecordedStatus]
             .into_iter()
             .find(|format| format.number() == number)
-    }
-
-    /// The tables, without those of the index.
-    pub(crate) fn tables(self) -> Vec<Table> {
-        let tables = [STATUS, LOG, OPERATIONS, DOCUMENTS, SBOM_COMPONENTS];
-        match self {
-            Self::SingleLedger => tables.iter().map(Table::in_format_1).collect(),
-            Self::Trail | Self::RecordedStatus => tables.into_iter().chain([LEDGERS]).collect(),
-        }
     }
 }
 
@@ -223,29 +217,26 @@ impl Table {
 impl Dialect {
     /// The statements that create an empty copy.
     pub(crate) fn create(self, format: Format) -> String {
-        let tables: Vec<_> = format.tables().iter().map(|table| self.create_table(table)).collect();
+        let tables: Vec<_> = TABLES.iter().map(|table| self.create_table(table)).collect();
         let views = self.views(format).map(|(name, query)| format!("CREATE VIEW {name} AS {query};"));
-        [tables.join("\n"), Self::create_indexes(format), views.join("\n")].join("\n")
+        [tables.join("\n"), Self::create_indexes(), views.join("\n")].join("\n")
     }
 
     /// The statements that create the missing indexes.
-    pub(crate) fn create_indexes(format: Format) -> String {
-        let always = [
+    pub(crate) fn create_indexes() -> String {
+        let indexes = [
             "operations_by_key ON operations (key, revision)",
             "operations_by_key_bytes ON operations (key_bytes, revision) WHERE key_bytes IS NOT NULL",
             "operations_by_time ON operations (time)",
             "operations_of_notary ON operations (log_index) WHERE notary IS NOT NULL",
             &format!("operations_unaccounted ON operations (log_index) WHERE {IS_UNACCOUNTED}"),
             COMPONENTS_BY_NAME,
-        ];
-        let added = [
             // These two serve the queries that name a log index but no ledger.
             "log_by_log_index ON log (log_index)",
             "operations_by_log_index ON operations (log_index, position)",
             &format!("operations_not_json ON operations (is_json, stream, ledger) WHERE {IS_NOT_JSON}"),
         ];
-        let indexes = always.iter().chain(added.iter().filter(|_| format != Format::SingleLedger));
-        indexes.map(|index| format!("CREATE INDEX IF NOT EXISTS {index};\n")).collect()
+        indexes.map(|index| format!("CREATE INDEX IF NOT EXISTS {index};\n")).concat()
     }
 
     /// The statements that drop the index of the components' names before a new copy is filled, and that create it if it is missing.
@@ -280,16 +271,14 @@ impl Dialect {
         let mut columns: Vec<_> =
             table.columns.iter().map(|(name, kind)| format!("{name} {}", self.type_name(*kind))).collect();
         if table.name == OPERATIONS.name {
-            let is_format_1 = table.columns.len() < OPERATIONS.columns.len();
-            let source = if is_format_1 { "value" } else { "coalesce(normalised_json, value)" };
             let json = match self {
                 Self::Sqlite => {
-                    format!("json TEXT GENERATED ALWAYS AS (CASE WHEN is_json = 1 THEN {source} END) VIRTUAL")
+                    "json TEXT GENERATED ALWAYS AS (CASE WHEN is_json = 1 THEN coalesce(normalised_json, value) END) VIRTUAL"
                 }
                 // PostgreSQL could change the expression of format 1 only by dropping the column with users' indexes and views.
-                Self::Postgres => "json jsonb".to_owned(),
+                Self::Postgres => "json jsonb",
             };
-            columns.insert(table.position("value_bytes") + 1, json);
+            columns.insert(table.position("value_bytes") + 1, json.to_owned());
         }
         // Without a rowid, SQLite would store the long rows of outlines in the inner pages of its tree too.
         let options = if self == Self::Sqlite && table.name != OUTLINES.name { " WITHOUT ROWID" } else { "" };
@@ -336,16 +325,13 @@ impl Dialect {
             Self::Sqlite => ("strftime('%Y-%m-%dT%H:%M:%fZ', 'now')", ""),
             Self::Postgres => ("now()", "::jsonb"),
         };
-        let added = |text| if format == Format::SingleLedger { "" } else { text };
-        let (ledger, erased_in) = (added(", ledger"), added(", erased_in"));
-        let (d_ledger, same_ledger) = (added(", d.ledger"), added(" AND a.ledger || '' = d.ledger"));
         let written = "key, revision, log_index, position, time, author";
         let contents =
             format!("value, json, content_type, attributes{cast} AS attributes, key_bytes, value_bytes");
         let is_current = format!("superseded_at IS NULL AND (expires_at IS NULL OR expires_at > {now})");
         let is_renamed = format == Format::RecordedStatus;
         let of_notary = |name: &str| match self {
-            // SQLite before 3.38 cannot open a database in which a view has the operator. Earlier formats are verified as they are.
+            // SQLite before 3.38 cannot open a database in which a view has the operator. Format 2 is verified as it is.
             Self::Sqlite if is_renamed => format!("json_extract(notary, '$.{name}')"),
             _ => format!("notary{cast} ->> '{name}'"),
         };
@@ -358,26 +344,26 @@ impl Dialect {
         let (named, rest) = (fields(&["name", "kind"]), fields(&["signer", "manifest", "document"]));
         let recorded = of_notary("status");
         let artifact =
-            format!("key AS sha256, {named}, {recorded} AS {status}, {rest}, {written}, json{ledger}");
+            format!("key AS sha256, {named}, {recorded} AS {status}, {rest}, {written}, json, ledger");
         let counts = if is_renamed { self.record_counts(&recorded) } else { String::new() };
         let stated = fields(&["subject", "predicate_type", "format", "document"]);
-        let attestation = format!("{stated}, {written}{ledger}");
+        let attestation = format!("{stated}, {written}, ledger");
         let [is_artifact, is_attestation] = ["artifact", "attestation"].map(current);
         let link = fields(&["subject", "document"]);
         let history =
-            format!("operation, expires_at, superseded_at, erased_at, {contents}{ledger}{erased_in}");
+            format!("operation, expires_at, superseded_at, erased_at, {contents}, ledger, erased_in");
         [
             ("history", format!("SELECT {written}, {history} FROM operations")),
             (
                 "current_values",
                 format!(
-                    "SELECT {written}, expires_at, {contents}{ledger} FROM operations WHERE salt IS NOT NULL AND {is_current}"
+                    "SELECT {written}, expires_at, {contents}, ledger FROM operations WHERE salt IS NOT NULL AND {is_current}"
                 ),
             ),
             (
                 "events",
                 format!(
-                    "SELECT stream, {written}, erased_at, {contents}{ledger}{erased_in} FROM operations WHERE stream IS NOT NULL"
+                    "SELECT stream, {written}, erased_at, {contents}, ledger, erased_in FROM operations WHERE stream IS NOT NULL"
                 ),
             ),
             ("artifacts", format!("SELECT {artifact} FROM operations WHERE {is_artifact}{counts}")),
@@ -386,17 +372,17 @@ impl Dialect {
             (
                 "artifact_documents",
                 format!(
-                    "SELECT subject AS artifact, document, min(log_index) AS log_index{ledger} \
-                 FROM (SELECT {link}, log_index{ledger} FROM operations WHERE notary IS NOT NULL) AS links \
-                 WHERE document IS NOT NULL GROUP BY subject, document{ledger}"
+                    "SELECT subject AS artifact, document, min(log_index) AS log_index, ledger \
+                 FROM (SELECT {link}, log_index, ledger FROM operations WHERE notary IS NOT NULL) AS links \
+                 WHERE document IS NOT NULL GROUP BY subject, document, ledger"
                 ),
             ),
             (
                 "components",
                 format!(
                     "SELECT d.artifact, a.name AS artifact_name, a.{status} AS {artifact_status}, c.name, c.version, c.purl, \
-                 c.sha256, c.index_name, d.document, d.log_index{d_ledger} FROM sbom_components AS c \
-                 JOIN artifact_documents AS d ON d.document = c.document LEFT JOIN artifacts AS a ON a.sha256 = d.artifact{same_ledger}"
+                 c.sha256, c.index_name, d.document, d.log_index, d.ledger FROM sbom_components AS c \
+                 JOIN artifact_documents AS d ON d.document = c.document LEFT JOIN artifacts AS a ON a.sha256 = d.artifact AND a.ledger || '' = d.ledger"
                 ),
             ),
         ]

@@ -97,10 +97,7 @@ impl Inventory {
 
     /// Must be called in the transaction in which this was read.
     pub(crate) async fn verify_summary(&self, database: &mut Database) -> Result<(), Error> {
-        let rows = match self.format {
-            Format::SingleLedger => return Ok(()),
-            Format::Trail | Format::RecordedStatus => database.count("copy_ledgers").await?,
-        };
+        let rows = database.count("copy_ledgers").await?;
         if rows == self.ledgers.len() as u64 && read_summary(database).await? == self.summary() {
             return Ok(());
         }

@@ -36,7 +36,7 @@ use crate::rows::{self, Row, Transaction};
 use crate::schema::{DOCUMENTS, Format, LOG, OPERATIONS, SBOM_COMPONENTS, Table};
 use crate::source::{Coverage, Source};
 use crate::status::{Inventory, Status};
-use crate::{continuity, migration, stand_ins};
+use crate::{continuity, stand_ins};
 
 /// A copy that passed verification, and the document `copy_verification`.
 #[derive(Debug, Clone, Serialize)]
@@ -86,11 +86,11 @@ impl Mirror {
         }
         let mut warnings = database.inspect().await?;
         let inventory = Inventory::read(database).await?;
+        if inventory.format == Format::SingleLedger {
+            return Err(Error::Settings("the copy has format 1: update it before you verify it".to_owned()));
+        }
         database.verify_definitions(inventory.format).await?;
         inventory.verify_summary(database).await?;
-        if inventory.format == Format::SingleLedger {
-            migration::present(database, &inventory).await?;
-        }
         let mut verified = Box::pin(check_ledgers(database, &inventory, source)).await?;
         database.verify_json().await?;
         check_documents(database, inventory.size()).await?;
@@ -108,7 +108,7 @@ async fn check_ledgers(
 ) -> Result<Verified, Error> {
     let trail = source.enclosing(inventory).await?;
     let erasures = Erasures::read(&trail).await?;
-    let mut checker = Checker::new(inventory.format, &erasures);
+    let mut checker = Checker::new(&erasures);
     let (mut whole, mut newest) = (BTreeSet::new(), None);
     for member in trail.members() {
         let Some(status) = inventory.ledgers.get(member.ledger.name()) else { continue };
@@ -283,19 +283,16 @@ async fn check_operations(
 
 /// Derives the rows of `operations` again, and counts them.
 struct Checker<'a> {
-    format: Format,
     erasures: &'a Erasures,
     at: Layout,
     operations: u64,
     /// The values that the trail has erased since the last update.
     pending_erasures: u64,
-    /// The values that are JSON, but that format 1 holds as plain text.
-    unqueryable: u64,
 }
 
 impl<'a> Checker<'a> {
-    fn new(format: Format, erasures: &'a Erasures) -> Self {
-        Self { format, erasures, at: Layout::new(), operations: 0, pending_erasures: 0, unqueryable: 0 }
+    fn new(erasures: &'a Erasures) -> Self {
+        Self { erasures, at: Layout::new(), operations: 0, pending_erasures: 0 }
     }
 
     fn check(&mut self, transaction: &mut OpenTransaction<'_>, row: &[Cell]) -> Result<(), Error> {
@@ -318,25 +315,14 @@ impl<'a> Checker<'a> {
         if stand_in.is_none() {
             derived[self.at.erased_at] = row[self.at.erased_at].clone();
         }
-        if self.format == Format::SingleLedger
-            && std::mem::take(&mut derived[self.at.normalised]) != Cell::Null
-        {
-            derived[self.at.is_json] = Cell::Integer(0);
-            self.unqueryable += 1;
-        }
         compare(&OPERATIONS, index, row, &derived)
     }
 
     fn warnings(&self) -> impl Iterator<Item = String> {
-        let counts = [
-            (self.pending_erasures, "values that the trail has erased remain in the copy"),
-            (
-                self.unqueryable,
-                "values that are valid JSON have no `json` in this copy of an earlier release",
-            ),
-        ];
-        let found = counts.into_iter().filter(|(count, _)| *count > 0);
-        found.map(|(count, what)| format!("until the next update, {what} ({count})"))
+        let count = self.pending_erasures;
+        let warning =
+            format!("until the next update, values that the trail has erased remain in the copy ({count})");
+        (count > 0).then_some(warning).into_iter()
     }
 }
 
@@ -349,8 +335,6 @@ struct Layout {
     superseded_at: usize,
     erased_at: usize,
     erased_in: usize,
-    is_json: usize,
-    normalised: usize,
 }
 
 impl Layout {
@@ -364,8 +348,6 @@ impl Layout {
             superseded_at: at("superseded_at"),
             erased_at: at("erased_at"),
             erased_in: at("erased_in"),
-            is_json: at("is_json"),
-            normalised: at("normalised_json"),
         }
     }
 

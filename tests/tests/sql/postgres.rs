@@ -193,7 +193,6 @@ fn converts_format_1_and_follows_a_trail(shell: &Shell, postgres: &Postgres) {
         assert_eq!(ran.code, 0, "{}", ran.stderr);
         ran.document()["warnings"].to_string()
     };
-    assert!(warnings().contains("valid JSON"));
 
     let _mirror = Running::start(shell, postgres);
     let operator = shell.clone().operator();

@@ -3,7 +3,7 @@
 use tokio_postgres::Client;
 
 use crate::error::Error;
-use crate::schema::{Dialect, Format, INDEX_TABLES};
+use crate::schema::{Dialect, Format, INDEX_TABLES, TABLES};
 
 /// `$1` is the schema of the copy, `$2` its tables and `$3` its views. Each row states whether it is a modification of the copy,
 /// or only a risk, because the object may have an unrelated purpose.
@@ -48,7 +48,7 @@ UNION ALL SELECT false, format('the trigger %I on %s can change rows as they arr
 
 /// Returns warnings. It needs nothing from the tables, and must run before anything else relies on them.
 pub(super) async fn inspect(client: &Client, schema: &str) -> Result<Vec<String>, Error> {
-    let tables = Format::CURRENT.tables().into_iter().chain(INDEX_TABLES).map(|table| table.name);
+    let tables = TABLES.into_iter().chain(INDEX_TABLES).map(|table| table.name);
     let tables: Vec<_> = tables.collect();
     let views = Dialect::Postgres.views(Format::CURRENT).map(|(name, _)| name).to_vec();
     let mut warnings = Vec::new();
@@ -66,7 +66,7 @@ pub(super) async fn inspect(client: &Client, schema: &str) -> Result<Vec<String>
 /// transaction that is rolled back.
 pub(super) async fn verify_definitions(client: &Client, format: Format) -> Result<(), Error> {
     let changed = |name: &str| Error::Modified(format!("the definition of {name} was changed"));
-    for table in format.tables() {
+    for table in TABLES {
         let name = table.name;
         let create =
             Dialect::Postgres.create_table(&table).replacen("TABLE ", "TEMPORARY TABLE expected_", 1);

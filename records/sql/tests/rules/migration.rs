@@ -1,4 +1,4 @@
-//! A copy of an earlier format is verified as it is, and converted by its next update.
+//! A copy of an earlier format is converted by its next update.
 
 use quorate_mirror::{Cell, Error};
 use rusqlite::Connection;
@@ -11,7 +11,7 @@ const USER_OBJECTS: &str = "CREATE INDEX by_user ON operations (CAST(json ->> '$
     CREATE VIEW mine AS SELECT key FROM operations; CREATE TRIGGER notify AFTER INSERT ON log BEGIN SELECT 1; END";
 
 #[tokio::test]
-async fn a_copy_of_format_1_verifies_and_grows_into_that_of_a_trail() {
+async fn a_copy_of_format_1_grows_into_that_of_a_trail() {
     let sample = Sample::new().await;
     sample.snapshot("copy.db").await;
     let old = Connection::open(sample.path("old.db")).unwrap();
@@ -20,12 +20,8 @@ async fn a_copy_of_format_1_verifies_and_grows_into_that_of_a_trail() {
     old.execute_batch(include_str!("../sample/format-1-rows.sql")).unwrap();
     old.execute_batch(&format!("DETACH current_format; {USER_OBJECTS}")).unwrap();
 
-    let verified = sample.open("old.db").await.verify(&sample.ledger).await.unwrap();
-    let is_warned = matches!(&verified.warnings[..], [json, trigger] if json.contains("valid JSON") && trigger.contains("notify"));
-    assert!(is_warned, "{:?}", verified.warnings);
-    old.execute_batch("UPDATE operations SET value = 'NEW' WHERE value = 'new'").unwrap();
-    assert!(matches!(sample.open("old.db").await.verify(&sample.ledger).await, Err(Error::Modified(_))));
-    old.execute_batch("UPDATE operations SET value = 'new' WHERE value = 'NEW'").unwrap();
+    let early = sample.open("old.db").await.verify(&sample.ledger).await;
+    assert!(matches!(&early, Err(Error::Settings(why)) if why.contains("update it")), "{early:?}");
 
     let mut source = source(&sample).await;
     rotate(&sample, &mut source).await;
