@@ -8,7 +8,7 @@ use clap::Command;
 
 use crate::error::CliError;
 
-const SERVER_COMMANDS: &[&str] = &["dev", "server", "join", "recover", "downgrade", "backup restore"];
+const SERVER_COMMANDS: &[&str] = &["dev", "server", "join", "recover", "backup restore"];
 
 /// The first line of `--help`.
 pub(crate) const NOTICE: &str =

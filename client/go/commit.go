@@ -124,7 +124,6 @@ func (l *Ledger) commit(ctx context.Context, call *routing.Call, request *signed
 		principal = ""
 	}
 	if principal != "" {
-		// A leader of an earlier release rejects this, and so cannot write as another principal.
 		preconditions = append(preconditions, &pb.Precondition{Key: []byte(principal), Condition: &pb.Precondition_ActAs{ActAs: true}})
 	}
 	s, got, err := exchange(ctx, l, call,

@@ -416,7 +416,6 @@ impl KnownEpochs {
         let mut from = self.next();
         for _ in 0..MAX_PAGES {
             let request = v1::ListEpochsRequest { from_epoch: from, limit: 0 };
-            // Clusters of earlier versions do not know this request; they do not change either.
             let answered = replicas.call(&request, Deadline::after(timeout)).await;
             self.unanswered = answered.as_ref().err().cloned();
             let Ok(answered) = answered else {

@@ -16,7 +16,7 @@ use crate::entry::{OpKind, Operation, Salt, TransactionLeaf, value_digest};
 use crate::hash::{Hash, PRECONDITIONS_PREFIX, WRITE_PREFIX, sha256};
 use crate::key::ed25519;
 use crate::name::{LedgerName, Origin};
-use crate::position::{LogIndex, Micros, Revision};
+use crate::position::{Micros, Revision};
 use crate::precondition::Precondition;
 use crate::system::access::{ED25519_HEAD, credential_id};
 
@@ -422,6 +422,7 @@ impl Signer {
 mod tests {
     use super::*;
     use crate::entry::request_id;
+    use crate::position::LogIndex;
     use crate::system::access::ed25519_key;
 
     /// The example of `docs/formats.md`, and what the log holds of it.

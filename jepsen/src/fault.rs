@@ -2,16 +2,13 @@
 
 use std::{fmt, process::Stdio, time::Duration};
 
-use quorate_tests::{clock::now, process, strace::Faulty};
+use quorate_tests::{process, strace::Faulty};
 
 use crate::{damage::damage, delay::Delayed, liar::Liar, network::Network, nodes::Nodes, states::State};
 
 const SYNCS: &str = "fdatasync,fsync";
 /// How long a disk lies before it loses power.
 const LYING: Duration = Duration::from_secs(2);
-/// How long a release may take to find that it is too old.
-const REFUSED_IN: Duration = Duration::from_secs(30);
-
 /// Something that goes wrong.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fault {
@@ -49,8 +46,6 @@ pub enum Fault {
     Lie(u64, &'static str),
     /// A node is stopped in good order, and comes back with the present release.
     Upgrade(u64),
-    /// A node is stopped in good order, and started with the previous release, which has to refuse.
-    Downgrade(u64),
 }
 
 /// A fault that has begun. [`Begun::heal`] ends it.
@@ -123,7 +118,6 @@ impl Fault {
                 nodes.cluster.kill(*id);
                 held = Some(Held::Liar(Liar::start(nodes, *id, lie)));
             }
-            Self::Downgrade(id) => nodes.downgrade(*id),
         }
         Begun { fault: self, held, damage: done }
     }
@@ -141,8 +135,7 @@ impl Begun {
             Fault::FailingSync(id, _)
             | Fault::LyingSync(id)
             | Fault::FullDisk(id, 0)
-            | Fault::Damage(id, _)
-            | Fault::Downgrade(id) => Some(id),
+            | Fault::Damage(id, _) => Some(id),
             _ => None,
         }
     }
@@ -185,26 +178,9 @@ impl Begun {
             Fault::LyingSync(id) | Fault::Damage(id, _) => nodes.replace(*id)?,
             Fault::Leave(id) => nodes.remove(*id).and_then(|()| nodes.add(*id))?,
             Fault::Upgrade(id) => nodes.upgrade(*id),
-            Fault::Downgrade(id) => {
-                wait_refused(nodes, *id)?;
-                nodes.upgrade(*id);
-            }
         }
         Ok(())
     }
-}
-
-fn wait_refused(nodes: &mut Nodes, id: u64) -> Result<(), String> {
-    let begun = now();
-    while nodes.cluster.runs(id) && State::of(nodes.cluster.nodes[&id].http) != State::Stopped {
-        if begun.elapsed() > REFUSED_IN {
-            return Err(format!(
-                "the previous release runs on machine {id}, and cannot know who may do what"
-            ));
-        }
-        std::thread::sleep(Duration::from_millis(100));
-    }
-    Ok(())
 }
 
 /// The processes stand still first, so that none learns of it from its disk.
@@ -255,7 +231,6 @@ impl fmt::Display for Fault {
             Self::Leave(id) => write!(f, "{id} leaves"),
             Self::Lie(id, lie) => write!(f, "{id} lies: {lie}"),
             Self::Upgrade(id) => write!(f, "upgrade {id}"),
-            Self::Downgrade(id) => write!(f, "downgrade {id}"),
         }
     }
 }

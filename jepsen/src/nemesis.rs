@@ -29,9 +29,7 @@ pub async fn run(
     timeline: &mut Vec<Fired>,
 ) -> Result<(), String> {
     for step in steps {
-        // A node that is behind may not know yet that the way back has ended.
-        if step.is_scenario() || step.kinds.iter().any(|kind| kind.loses_a_node() || *kind == Kind::Downgrade)
-        {
+        if step.is_scenario() || step.kinds.iter().any(|kind| kind.loses_a_node()) {
             wait_ready(bed.nodes).await?;
         }
         let (begun, kinds) = (recorder.time(), step.kinds.iter().map(ToString::to_string).collect());

@@ -264,20 +264,6 @@ impl Nodes {
         self.start_node(id);
     }
 
-    /// Installs the previous release on a machine, with a log that it can read: what it refuses then is the state.
-    ///
-    /// # Panics
-    /// If `quorate downgrade` fails.
-    pub fn downgrade(&mut self, id: u64) {
-        self.cluster.terminate(id);
-        let mut prepare = Command::new(&self.machines.quorate);
-        prepare.args(["downgrade", "--config"]).arg(&self.cluster.nodes[&id].config);
-        let prepared = prepare.output().expect("the quorate binary can be run");
-        assert!(prepared.status.success(), "{}", String::from_utf8_lossy(&prepared.stderr));
-        self.older.insert(id);
-        self.start_node(id);
-    }
-
     /// Sets the clock of a node ahead of the true time, and has it gain so many hundredths of the time that passes from now on.
     pub fn set_clock(&self, id: u64, ahead_us: i64, drift_percent: i64) {
         let since_us = clock::micros_from_now(Duration::ZERO).cast_signed();

@@ -60,8 +60,6 @@ pub enum Kind {
     Lie,
     /// A node of the previous release comes back with the present one.
     Upgrade,
-    /// A node is started with the previous release when it is too late for that.
-    Downgrade,
     /// A transaction at the message size limit.
     LargestTransaction,
     /// All links are so slow that one value takes seconds to send.
@@ -167,7 +165,7 @@ impl Kind {
 
     /// Whether it can happen while some nodes are of the previous release, and knows nothing of the present one.
     const fn suits_any_release(self) -> bool {
-        !self.loses_a_node() && !self.is_scenario() && !matches!(self, Self::Upgrade | Self::Downgrade)
+        !self.loses_a_node() && !self.is_scenario() && !matches!(self, Self::Upgrade)
     }
 
     /// What it does to nodes in this order.
@@ -212,7 +210,6 @@ impl Kind {
             Self::Leave => Fault::Leave(first),
             Self::Lie => Fault::Lie(first, LIES[strength as usize % LIES.len()]),
             Self::Upgrade => Fault::Upgrade(first),
-            Self::Downgrade => Fault::Downgrade(first),
             Self::LargestTransaction
             | Self::SlowLinks
             | Self::Idle

@@ -10,7 +10,7 @@ use std::{
 
 use clap::ValueEnum as _;
 use quorate_client::{Client, ReadOptions};
-use quorate_tests::{cluster, folder, house, strace};
+use quorate_tests::{folder, house, strace};
 use serde_json::{Value, json};
 
 use crate::{
@@ -208,7 +208,6 @@ fn kinds(machines: &Machines, arguments: &Arguments) -> Vec<Kind> {
     let is_possible = |kind: &Kind| match kind {
         Kind::Lie => liar::program().is_file(),
         Kind::Upgrade => machines.previous.is_some(),
-        Kind::Downgrade => machines.previous.as_deref().is_some_and(lacks_access_control),
         _ => kind.is_possible(arguments.nodes, has_machines) && (has_strace || !kind.needs_strace()),
     };
     let (possible, left_out): (Vec<Kind>, Vec<Kind>) = asked.iter().copied().partition(is_possible);
@@ -217,11 +216,6 @@ fn kinds(machines: &Machines, arguments: &Arguments) -> Vec<Kind> {
         println!("cannot be made here (docs/reliability.md says what they need): {}", names.join(", "));
     }
     possible.into_iter().filter(|kind| *kind != Kind::Upgrade).collect()
-}
-
-/// Only such a release has to refuse the state of a closed cluster.
-fn lacks_access_control(release: &Path) -> bool {
-    cluster::init(release, Path::new("")).get_args().all(|argument| argument != "--open")
 }
 
 /// For how long clients were told to be silent.

@@ -40,10 +40,6 @@ pub struct Feature {
 /// Number of the feature `access`: from then on requests are judged by who sends them.
 pub const ACCESS: u32 = 1;
 
-/// Number of the feature by which a node announces that it signs the checkpoint that removes it. No request needs this feature, so
-/// it is never recorded.
-pub const SIGNED_REMOVAL: u32 = 4;
-
 /// Number of the feature `single sign-on`: logins of people, long-lived tokens, certificate authorities, issuers that share a URL,
 /// and the revocation of operator certificates.
 pub const SINGLE_SIGN_ON: u32 = 5;

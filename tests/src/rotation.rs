@@ -47,7 +47,7 @@ pub struct Sample {
 /// If a step fails.
 pub async fn rotate(plan: Plan) -> Vec<String> {
     let cluster = Cluster::start_with(3, |config| {
-        config.replace("[storage]\n", &format!("[storage]\nkept_bytes = {KEPT_BYTES}\n"))
+        config.replace("kept_bytes = 536870912", &format!("kept_bytes = {KEPT_BYTES}"))
     });
     let (client, shell) = (cluster.client("trust"), Shell::of(&cluster).operator().within(LIMIT));
     let run = |line: String| {

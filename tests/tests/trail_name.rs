@@ -84,7 +84,7 @@ const WITHOUT_LEDGER: &[&str] = &[
     "backup import", "backup reconcile", "backup restore", "backup verify", "bench get", "bench mixed", "bench put", "bench scan",
     "bench verified-get", "bench sweep get", "bench sweep mixed", "bench sweep put", "bench sweep scan", "bench sweep verified-get",
     "certificates operator", "certificates renew", "completions", "console", "context add", "context list", "context remove",
-    "context show", "context use", "dev", "downgrade", "evidence submit", "evidence verify", "gateway", "hardening add-key",
+    "context show", "context use", "dev", "evidence submit", "evidence verify", "gateway", "hardening add-key",
     "hardening allow-unsigned", "hardening remove-key", "hardening rotate-recovery-key", "hardening show", "health", "init", "join",
     "ledger create", "ledger expire", "ledger freeze", "ledger thaw", "login", "logout", "manual", "member add", "member depose", "member drain",
     "member invite", "member list", "member move", "member promote", "member remove", "member replace", "member transfer", "metrics",

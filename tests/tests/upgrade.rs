@@ -13,7 +13,7 @@ use futures::{
     FutureExt,
     future::{self, BoxFuture},
 };
-use quorate_client::{Client, ReadOptions, Transaction};
+use quorate_client::{Client, Transaction};
 use quorate_config::{NodeConfig, cluster::Cluster as ClusterFile};
 use quorate_core::position::{Micros, NodeId};
 use quorate_net::tls::{self, Credentials, Limits, PeerIdentity, PeerSecurity, PeerTls, Roots};
@@ -31,7 +31,6 @@ use quorate_tests::{
     drill::{Drill, ManualPage},
     folder, http,
     shell::{Ran, operate},
-    strace,
     writer::{self, Writers},
 };
 
@@ -93,56 +92,11 @@ async fn replace(cluster: &mut Cluster, writers: &Writers, id: u64, program: &Pa
     done(&drill, "sh @operator", id);
 }
 
-/// The old program refuses the node until the page's command has prepared it.
+/// Until the cluster uses a new feature, the old program still opens a node's data.
 fn go_back(cluster: &mut Cluster, id: u64, old: &Path) {
-    let (page, config) = (ManualPage::read("upgrade"), cluster.nodes[&id].config.clone());
-    let commands = page.blocks("sh @back");
-    let command = commands.iter().find_map(|line| line.strip_prefix("sudo -u quorate ")).unwrap();
-    let command = command.replace("/etc/quorate/quorate.toml", config.to_str().unwrap());
-    let early = Drill::on(cluster).run(&command);
-    assert!(early.code == 1 && early.stderr.contains("stop it first"), "{}", early.stderr);
     assert_eq!(cluster.terminate(id), Some(0));
-    let prepared = Drill::on(cluster).run(&command);
-    assert!(prepared.stdout.contains("is now in the format of release 0.1.0"), "{}", prepared.stderr);
     cluster.start_node_by(id, &mut Command::new(old));
     cluster.wait_ready();
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_kill_at_any_sync_between_the_formats_of_the_log_loses_nothing() {
-    if !strace::available() {
-        return;
-    }
-    let mut cluster = Cluster::start(1);
-    let (client, config) = (cluster.client("trust"), cluster.nodes[&1].config.clone());
-    let database = cluster.path().join("node-1/data/log/db");
-    let downgrade = |mut program: Command| {
-        program.args(["downgrade", "--config"]).arg(&config).output().unwrap().status.success()
-    };
-    for call in ["fsync", "fdatasync"] {
-        for number in 1.. {
-            let key = format!("{call} {number}");
-            client.ledger("default").commit(Transaction::new().put(key.clone(), "kept")).await.unwrap();
-            // Only the log has that write then.
-            cluster.kill(1);
-            let went_back = downgrade(strace::killed_at(call, number));
-            assert!(downgrade(Command::new(binary())), "{key}");
-            cluster.start_node_by(1, &mut strace::killed_at(call, number));
-            while cluster.runs(1) && database.exists() {
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
-            cluster.kill(1);
-            let went_on = !database.exists();
-            cluster.start_node(1);
-            cluster.wait_ready();
-            let read = client.ledger("default").get(&key, ReadOptions::default()).await.unwrap();
-            assert!(read.value.is_some(), "{key}");
-            if went_back && went_on {
-                assert!(number > 3, "{key}: hardly anything was killed");
-                break;
-            }
-        }
-    }
 }
 
 /// What `quorate status` says that the nodes speak, by node.

@@ -154,7 +154,7 @@ wheels_inside() {
   local command status
   "$1/bin/python3" -m venv /venv
   /venv/bin/pip install --no-index /release/*.whl
-  for command in 'server --config quorate.toml' dev join recover downgrade 'backup restore' 'doctor --config quorate.toml'; do
+  for command in 'server --config quorate.toml' dev join recover 'backup restore' 'doctor --config quorate.toml'; do
     status=0
     # shellcheck disable=SC2086  # several words
     /venv/bin/quorate $command 2>/error || status=$?

@@ -15,7 +15,7 @@ use crate::commands::{
     status, trail, tx, untrust, verify, watch, where_used,
 };
 #[cfg(feature = "server")]
-use crate::commands::{dev, downgrade, join, recover, server};
+use crate::commands::{dev, join, recover, server};
 use crate::error::{CliError, Exit};
 
 #[derive(Debug, Subcommand)]
@@ -223,8 +223,6 @@ pub(super) enum Cluster {
     Signer(signer::Args),
     #[cfg(feature = "server")]
     Recover(recover::Args),
-    #[cfg(feature = "server")]
-    Downgrade(downgrade::Args),
     Plan(plan::Args),
     Bench(bench::Args),
 }
@@ -245,8 +243,6 @@ impl Cluster {
             Self::Signer(args) => signer::run(global, args),
             #[cfg(feature = "server")]
             Self::Recover(args) => recover::run(global, args),
-            #[cfg(feature = "server")]
-            Self::Downgrade(args) => downgrade::run(global, args),
             Self::Plan(args) => plan::run(global, args),
             Self::Bench(args) => bench::run(global, args),
         }

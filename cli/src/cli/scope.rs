@@ -107,7 +107,7 @@ pub(super) const USES: &[Uses] = &[
     local(&[TIMEOUT], &["health"]),
     local(&[], &[
         "audit key", "backup import", "certificates operator", "certificates renew", "completions", "context list",
-        "context remove", "context use", "dev", "downgrade", "init", "join", "manual", "metrics", "options", "plan",
+        "context remove", "context use", "dev", "init", "join", "manual", "metrics", "options", "plan",
         "recover", "server", "signer generate", "signer import", "signer public-key", "signer serve",
     ]),
 ];

@@ -25,8 +25,6 @@ pub(crate) mod delete;
 #[cfg(feature = "server")]
 pub(crate) mod dev;
 pub(crate) mod doctor;
-#[cfg(feature = "server")]
-pub(crate) mod downgrade;
 pub(crate) mod erase;
 pub(crate) mod events;
 pub(crate) mod evidence;

@@ -7,7 +7,7 @@ use std::io::Read as _;
 use quorate_mirror::{Cell, Error, Mirror, Source, Target, Verified};
 
 pub(super) use self::results::csv_line;
-use crate::args::{ArchiveArgs, Global, RowFormat};
+use crate::args::{ArchiveArgs, Global};
 use crate::copy::{self, LocalCopy, SourceArgs};
 use crate::error::{CliError, Exit};
 use crate::output::text;

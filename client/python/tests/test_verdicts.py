@@ -65,12 +65,9 @@ def test_a_result_is_true_only_if_it_passed(ledger: quorate.Ledger, tmp_path: Pa
         authenticate(ledger, f"oci://{tmp_path}")
 
 
-def test_a_range_is_recorded_and_findings_name_its_advisory(
-    ledger: quorate.Ledger, cluster: Cluster, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_a_range_is_recorded_and_findings_name_its_advisory(ledger: quorate.Ledger, cluster: Cluster) -> None:
     cluster.run("notarize", "pkg:npm/a@0.9.0", "--ledger", ledger.name)
     assert untrust(ledger, "pkg:npm/a@>=1.0.0|<1.2.0", reason="backdoor", advisory="INC-7").advisories == ("INC-7",)
-    assert 'requires = ["ranges"]' in caplog.text
     (old,) = unsupport(ledger, "pkg:npm/a@<1.0.0").advisories
     findings = authenticate(ledger, "pkg:npm/a@0.9.0", "pkg:npm/a@1.1.0", "pkg:npm/a@1.2.0").findings
     expected = [("unsupported", old), ("untrusted", "INC-7"), ("unknown", None)]

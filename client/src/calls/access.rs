@@ -40,7 +40,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Error::Denied`] if the caller is not an administrator. [`Error::Rejected`] with the reason `access_changed` if a
-    /// revision is another one, or `nodes_too_old` if a replica runs a release without permissions.
+    /// revision is another one, or `nodes_too_old` if the change needs a feature that a replica lacks.
     pub async fn change_access(&self, change: AccessChange) -> Result<u64, Error> {
         let response = self.administer(change, |change, records, _| {
             // Callers copy grants and rules from a listing, so a node could otherwise have its inventions signed.
@@ -58,7 +58,7 @@ impl Client {
     /// Records a completed backup in the cluster's audit trail, if it has one.
     ///
     /// # Errors
-    /// [`Error::Denied`] if the caller cannot read all ledgers. [`Error::Server`] if the leader runs an earlier release.
+    /// [`Error::Denied`] if the caller cannot read all ledgers.
     pub async fn report_backup(&self, report: BackupReport) -> Result<(), Error> {
         self.shared.replicas.call(&report, self.deadline()).await.map(drop)
     }

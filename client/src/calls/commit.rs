@@ -91,7 +91,7 @@ impl Ledger {
             Err(refusal) if refusal.needs_signature() => {
                 Box::pin(sent.repeat_signed(&session, refusal)).await?
             }
-            answered => answered.map_err(|error| sent.explain(error))?,
+            answered => answered?,
         };
         session.limits.follows_change = true;
         let committed =
@@ -185,20 +185,6 @@ impl Ledger {
 }
 
 impl Sent<'_> {
-    /// A leader of an earlier release takes the choice of a principal for a malformed precondition.
-    fn explain(&self, error: Error) -> Error {
-        let of_choice = format!("preconditions[{}]", self.transaction.preconditions.len());
-        match &error {
-            Error::InvalidArgument { field, .. }
-                if self.act_as.is_some() && field.starts_with(&of_choice) =>
-            {
-                let message = "the leader's release cannot act as a chosen principal, so nothing was written";
-                Error::rejected("nodes_too_old", "", message.to_owned())
-            }
-            _ => error,
-        }
-    }
-
     /// The request, with a signature if the client has a key. The cluster ignores one that it does not need.
     async fn signed(&self, session: &Session, nonce: &Nonce) -> Result<v1::CommitRequest, Error> {
         let mut request = self.to_wire(session);

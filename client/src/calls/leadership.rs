@@ -141,11 +141,6 @@ impl Tally {
             Ok(v1::DeposeResponse { node_id, leader }) => {
                 self.followers.entry(leader).or_default().extend(self.others.get(&NodeId::new(node_id)));
             }
-            Err(Error::Server { endpoint, code, .. }) if code == "Unimplemented" => {
-                let message =
-                    format!("{endpoint} runs a release that cannot depose a node: upgrade it first");
-                self.errors.push(Error::rejected("nodes_too_old", "", message));
-            }
             Err(error) => self.errors.push(error),
         }
     }

@@ -9,7 +9,6 @@ use quorate_core::checkpoint::Checkpoint;
 use quorate_core::name::LedgerName;
 use quorate_core::position::NodeId;
 use quorate_core::system::dropped::{DropRecord, dropped_key};
-use quorate_core::system::frozen::KNOWS_FREEZES;
 use quorate_core::system::hardening::InvitationKey;
 use quorate_core::system::nodes::{InvitationRecord, invitation_key};
 use quorate_proto::v1;
@@ -150,10 +149,8 @@ impl Admin {
     /// stands for any number.
     ///
     /// # Errors
-    /// [`Error::Rejected`] with the reason `freeze_changed` if the ledger was frozen or thawed since, or
-    /// `older_version` if a replica runs a version that does not support frozen ledgers: it would still write to one.
+    /// [`Error::Rejected`] with the reason `freeze_changed` if the ledger was frozen or thawed since.
     pub async fn freeze(&self, ledger: &str, reason: &str, expected: Option<u64>) -> Result<Frozen, Error> {
-        self.all_know_freezes().await?;
         let (ledger, reason) = (ledger.to_owned(), reason.to_owned());
         self.0
             .administer(
@@ -161,24 +158,6 @@ impl Admin {
                 admin_records::freeze,
             )
             .await
-    }
-
-    /// Checks that every replica that answers supports frozen ledgers. A silent one has to be upgraded before it comes
-    /// back.
-    async fn all_know_freezes(&self) -> Result<(), Error> {
-        for (endpoint, status) in self.0.status().await {
-            if let Ok(status) = status
-                && status.system_documents < KNOWS_FREEZES
-            {
-                let message = format!(
-                    "node {} at {endpoint} runs a version ({}) that does not support frozen ledgers and would still \
-                     write to one; upgrade every node first",
-                    status.node_id, status.version
-                );
-                return Err(Error::rejected("older_version", "", message));
-            }
-        }
-        Ok(())
     }
 
     /// Thaws a ledger: it accepts writes again. See [`Admin::freeze`] for `expected`.
@@ -211,15 +190,9 @@ impl Admin {
             log_root: archived.root.as_bytes().to_vec().into(),
             archive: location.to_owned(),
         };
-        match self.0.try_unsigned(&request).await {
-            Err(Error::Server { endpoint, code, .. }) if code == "Unimplemented" => {
-                let message =
-                    format!("{endpoint} runs a release that cannot drop ledgers: upgrade every node first");
-                Err(Error::rejected("nodes_too_old", "", message))
-            }
-            Ok(Some(response)) => Ok(response.archive),
-            Ok(None) => Ok(self.drop_signed(request).await?.archive),
-            Err(error) => Err(error),
+        match self.0.try_unsigned(&request).await? {
+            Some(response) => Ok(response.archive),
+            None => Ok(self.drop_signed(request).await?.archive),
         }
     }
 

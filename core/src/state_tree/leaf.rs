@@ -67,12 +67,6 @@ impl StateLeaf {
     pub fn hash(&self) -> Hash {
         leaf_hash(self.index, &self.op)
     }
-
-    /// The encoded operation, taken out.
-    #[must_use]
-    pub fn into_op(self) -> Vec<u8> {
-        self.op
-    }
 }
 
 /// The key of an encoded operation; the operation must be exactly 63 bytes and a key of the length it states.

@@ -10,9 +10,6 @@ use crate::name::LedgerName;
 /// The prefix of the keys of all [`FreezeRecord`]s; the ledger's name follows.
 pub const FROZEN_PREFIX: &[u8] = b"frozen/";
 
-/// Versions that report at least this number in `quorate.v1.StatusResponse` know these documents.
-pub const KNOWS_FREEZES: u32 = 1;
-
 /// Longest reason, bytes.
 pub const MAX_FREEZE_REASON: usize = 1_024;
 

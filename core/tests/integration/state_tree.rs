@@ -123,7 +123,7 @@ fn the_deep_tree_of_the_vectors_is_reproduced_and_verifies() {
     assert_eq!(tree.root(), hash(&deep["root"]));
     let mut grown = MemoryStateTree::new();
     for leaf in nested().into_iter().rev() {
-        grown.insert(leaf.index(), leaf.into_op()).unwrap();
+        grown.insert(leaf.index(), leaf.op().to_vec()).unwrap();
     }
     assert_eq!(grown.root(), tree.root());
     let query = Query::Key(vec![b'a'; 1024]);

@@ -138,11 +138,7 @@ async fn schedule(
     stalled: &mut Option<StalledRun>,
 ) -> Result<(&'static str, String)> {
     let cluster = cluster(kube, context, &scheduled.spec.cluster).await?;
-    match kube.api::<Deployment>().get(&jobs::schedule_name(scheduled)).await {
-        // The RBAC rules of earlier releases give no access to Deployments, and must keep working with a schedule.
-        Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => {}
-        _ => kube.delete(&jobs::deployment(&cluster, scheduled)).await?,
-    }
+    kube.delete(&jobs::deployment(&cluster, scheduled)).await?;
     kube.apply(&jobs::cron_job(&cluster, scheduled)).await?;
     let deadline = scheduled.spec.schedule.start_deadline_seconds.unwrap_or(START_DEADLINE_SECONDS);
     for job in runs {

@@ -67,8 +67,8 @@ pub struct NodeConfig {
     /// What is logged.
     #[serde(default)]
     pub log: Log,
-    /// What `/metrics` reveals. Not written by default, because earlier releases refuse the section.
-    #[serde(default, skip_serializing_if = "Metrics::is_default")]
+    /// What `/metrics` reveals.
+    #[serde(default)]
     pub metrics: Metrics,
 }
 
@@ -83,12 +83,6 @@ pub struct Metrics {
 impl Default for Metrics {
     fn default() -> Self {
         Self { hide_private_ledgers: true }
-    }
-}
-
-impl Metrics {
-    fn is_default(&self) -> bool {
-        *self == Self::default()
     }
 }
 
@@ -150,7 +144,6 @@ pub struct Storage {
     /// Raft entries kept before the snapshot position, for followers that are slightly behind.
     pub kept_entries: u64,
     /// Bytes of the newest Raft entries, beyond which none are kept for that.
-    #[serde(skip_serializing_if = "is_default_kept_bytes")]
     pub kept_bytes: u64,
     /// Free space, bytes, below which a leader refuses writes, so that the disk is never full.
     pub disk_reserve_bytes: u64,
@@ -164,11 +157,6 @@ impl Storage {
         let share = usize::try_from(memory.unwrap_or(0) / 32).unwrap_or(usize::MAX);
         self.state_cache_bytes.unwrap_or(share.clamp(128 << 20, 1 << 30))
     }
-}
-
-/// The key is not written then: release 0.1.0 refuses it, and a node may go back to that with its configuration.
-fn is_default_kept_bytes(bytes: &u64) -> bool {
-    *bytes == Storage::default().kept_bytes
 }
 
 impl Default for Storage {

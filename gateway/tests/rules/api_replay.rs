@@ -61,7 +61,6 @@ async fn a_replayed_untrust_does_not_undo_a_lift() {
     gateway.post("POST notarize", &package).await.json(200);
     let body = json!({"artifacts": [{"id": PACKAGE}, {"id": "pkg:npm/other@<2.0.0"}], "reason": "backdoor"});
     let first = post(&gateway, "POST untrust", &body).await.json(200);
-    assert!(first["warnings"][0].as_str().unwrap().contains("first version range"));
     assert_replays(&cluster, "POST untrust", &body, &first).await;
 
     let artifacts = Artifacts::from(Vec::from_iter(Artifact::from_url(PACKAGE)));

@@ -37,7 +37,6 @@ async fn an_untrusted_range_stops_its_versions_and_verdicts_name_the_advisory() 
     let untrusted = gateway.post("POST untrust", &request).await.json(200);
     let lift = "quorate advisory withdraw ACME-1 --ledger default";
     assert_eq!(untrusted["ranges"], json!([{"advisory": "ACME-1", "range": range, "lift": lift}]));
-    assert!(untrusted["warnings"][0].as_str().unwrap().contains("requires = [\"ranges\"]"));
 
     let covered = authenticate(&gateway, "pkg:npm/demo@1.1.9").await;
     assert_eq!([&covered["status"], &covered["advisory"]], ["untrusted", "ACME-1"]);

@@ -54,7 +54,7 @@ pub(crate) struct Followers(Arc<Mutex<BTreeMap<NodeId, Follower>>>);
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Follower {
-    /// Index of the last entry that it has applied, as it last reported; older versions report nothing.
+    /// Index of the last entry that it has applied, as it last reported.
     pub(crate) applied: Option<u64>,
     pub(crate) received_bytes: u64,
     /// Transfers that reached it and then failed, since it last accepted entries.

@@ -33,7 +33,7 @@ pub enum PeerError {
         node: NodeId,
         /// What happened.
         why: String,
-        /// `None` if the peer did not refuse the call, or is too old to send a code.
+        /// `None` if the peer did not refuse the call.
         code: Option<RefusalCode>,
     },
     #[error("node {node} did not answer within {millis} ms")]
@@ -50,12 +50,13 @@ impl PeerError {
         Self::Failed { node, why: why.to_string(), code: None }
     }
 
-    /// Why the peer refused the call. The message is consulted only if the peer sent no code.
+    /// Why the peer refused the call.
     pub(crate) fn refusal_code(&self) -> RefusalCode {
         match self {
             Self::Failed { code: Some(code), .. } => *code,
-            Self::Failed { code: None, why, .. } => RefusalCode::from_message(why),
-            Self::Unreachable { .. } | Self::Timeout { .. } => RefusalCode::Other,
+            Self::Failed { code: None, .. } | Self::Unreachable { .. } | Self::Timeout { .. } => {
+                RefusalCode::Other
+            }
         }
     }
 

@@ -102,8 +102,8 @@ struct Terms {
     asked: FuturesUnordered<JoinHandle<TermOf>>,
 }
 
-/// A voter and its term, which an older release does not report.
-type TermOf = Result<(NodeId, Option<u64>), PeerError>;
+/// A voter and its term, if it responded.
+type TermOf = Option<(NodeId, u64)>;
 
 impl Terms {
     /// Asks all voters besides `present`, unless those are a quorum as far as this node knows. `rounds` are running concurrently.
@@ -118,12 +118,12 @@ impl Terms {
         }
     }
 
-    /// Waits until the terms confirm the position of `leader`; `None` if they do not, or if an older release is among the voters.
+    /// Waits until the terms confirm the position of `leader`; `None` if they do not.
     async fn confirm(mut self, leader: NodeId, read: pb::UnconfirmedRead) -> Option<pb::LogId> {
         self.known.insert(leader, read.position?.term);
         while !is_confirmed(&read, &self.known) {
-            if let Ok(Ok((node, term))) = self.asked.next().await? {
-                self.known.insert(node, term?);
+            if let Ok(Some((node, term))) = self.asked.next().await? {
+                self.known.insert(node, term);
             }
         }
         read.position
@@ -142,7 +142,7 @@ fn ask_for_term(node: NodeId, outbound: &Outbound, rounds: u32) -> Option<JoinHa
     Some(tokio::spawn(async move {
         let response = outbound.read_index(node, true).await;
         outbound.followers.update(node, |voter| voter.term_requests = voter.term_requests.saturating_sub(1));
-        Ok((node, response?.term))
+        Some((node, response.ok()?.term?))
     }))
 }
 

@@ -8,10 +8,6 @@ use crate::store::{
     log::{LogId, MissingField},
 };
 
-// Older releases send no `RefusalCode` and look for these texts instead, so the texts must not change.
-const INVALID_SNAPSHOT: &str = "what it holds is wrong: ";
-const HASH_MISMATCH: &str = "the bytes do not match their hash";
-
 /// A message that no correct peer sends.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("malformed message: {0}")]
@@ -74,10 +70,10 @@ pub enum Refusal {
     #[error("snapshot refused: {0}")]
     Snapshot(String),
     /// The snapshot arrived intact, but failed verification.
-    #[error("snapshot refused: {INVALID_SNAPSHOT}{0}")]
+    #[error("snapshot refused: what it holds is wrong: {0}")]
     InvalidSnapshot(String),
     /// A file of a snapshot does not have the hash that was offered.
-    #[error("malformed message: {file}: {HASH_MISMATCH}")]
+    #[error("malformed message: {file}: the bytes do not match their hash")]
     HashMismatch { file: String },
     /// This node cannot answer because its own store failed; it stops.
     #[error("this node failed: {0}")]
@@ -132,17 +128,6 @@ impl RefusalCode {
             .into_iter()
             .find(|code| code.name() == name)
             .unwrap_or(Self::Other)
-    }
-
-    /// Infers the code from the message of an older peer.
-    pub(super) fn from_message(message: &str) -> Self {
-        if message.contains(INVALID_SNAPSHOT) {
-            Self::InvalidSnapshot
-        } else if message.contains(HASH_MISMATCH) {
-            Self::HashMismatch
-        } else {
-            Self::Other
-        }
     }
 }
 

@@ -24,7 +24,7 @@ const MIN_INTERVAL: Duration = Duration::from_secs(10);
 /// The most entries that the follower may still have to apply.
 const MAX_LAG: u64 = 100;
 
-/// Asks the leader to transfer leadership to this node. A leader of an older release refuses the request as malformed.
+/// Asks the leader to transfer leadership to this node.
 pub(super) async fn request(
     outbound: &Outbound,
     own: NodeId,

@@ -1,7 +1,11 @@
 //! The doctor on the files of a real node folder, whole and with something planted into each of them.
 use std::{fs, os::unix::fs::PermissionsExt, path::PathBuf};
 
-use quorate_config::provision::{CONFIG_FILE, NodePlan, Plan, provision};
+use quorate_config::{
+    check::{Finding, Verdict, operator_certificate},
+    client_address,
+    provision::{CONFIG_FILE, NodePlan, Plan, provision},
+};
 use quorate_core::position::Micros;
 
 use super::*;

@@ -99,7 +99,7 @@ impl Node {
         let attester = Attester { key: keys.block.clone(), peers: peers.clone() };
         let sequencer =
             Sequencer::start(&node, keys.block, &consensus, &chain, peers.versions(), strain, distance);
-        let membership = MembershipService::new(&node, &consensus, &sequencer, &signer, peers.versions());
+        let membership = MembershipService::new(&node, &consensus, &sequencer, &signer);
         let activity = activity(&consensus, ports, &peers);
         let background = [
             scrub::start(&node, &log, &config.scrub, &activity.scrub),

@@ -11,30 +11,21 @@ use std::{collections::BTreeSet, pin::pin, time::Duration};
 
 use futures::StreamExt as _;
 use quorate_core::position::NodeId;
-use quorate_ledger::{
-    features::SIGNED_REMOVAL,
-    registry::{NodeRecord, NodeState, Registry},
-};
+use quorate_ledger::registry::{NodeRecord, NodeState, Registry};
 
 use super::plan::list;
-use crate::{context::NodeContext, peer::VersionCheck, signer::Signer};
+use crate::{context::NodeContext, signer::Signer};
 
 /// How long nodes have to show a signature. Shorter than a client's first attempt, so that the client gets the reason.
 const TIMEOUT: Duration = Duration::from_millis(2_500);
 
 /// Why the nodes that are leaving in `after` cannot be taken out of the cosigner set now.
-pub(super) async fn obstacle(
-    node: &NodeContext,
-    signer: &Signer,
-    versions: &VersionCheck,
-    after: &Registry,
-) -> Option<String> {
-    let signs_removal = |id| id == node.id || versions.features_of(id) >= SIGNED_REMOVAL;
+pub(super) async fn obstacle(node: &NodeContext, signer: &Signer, after: &Registry) -> Option<String> {
     // A replacement does not sign before it is a member. The caller has checked that it has caught up.
     let mut signing = nodes(&node.state.view().cluster().registry, |it| it.standing() == NodeState::Joining);
     let mut active = pin!(signer.active_cosigners().take_until(tokio::time::sleep(TIMEOUT)));
     loop {
-        let problem = missing_majority(after, &signing, signs_removal)?;
+        let problem = missing_majority(after, &signing)?;
         let Some(next) = active.next().await else { return Some(problem) };
         signing.insert(next);
     }
@@ -44,23 +35,13 @@ fn nodes(registry: &Registry, select: impl Fn(&NodeRecord) -> bool) -> BTreeSet<
     registry.nodes().iter().filter(|(_, record)| select(record)).map(|(id, _)| *id).collect()
 }
 
-fn missing_majority(
-    after: &Registry,
-    signing: &BTreeSet<NodeId>,
-    signs_removal: impl Fn(NodeId) -> bool,
-) -> Option<String> {
+fn missing_majority(after: &Registry, signing: &BTreeSet<NodeId>) -> Option<String> {
     let old = nodes(after, NodeRecord::cosigns);
     let new = nodes(after, |record| record.standing() == NodeState::Member);
-    let problem = |id: &NodeId| {
-        if !signing.contains(id) {
-            return Some(format!("node {id} is not signing"));
-        }
-        let is_too_old = !new.contains(id) && !signs_removal(*id);
-        is_too_old.then(|| format!("node {id} must be upgraded to sign its own removal"))
-    };
     [&old, &new].into_iter().find_map(|set| {
-        let (problems, needed): (Vec<String>, _) =
-            (set.iter().filter_map(problem).collect(), set.len() / 2 + 1);
+        let problems: Vec<_> =
+            set.difference(signing).map(|id| format!("node {id} is not signing")).collect();
+        let needed = set.len() / 2 + 1;
         (set.len() - problems.len() < needed).then(|| {
             let set = list(set.iter().map(|id| id.get()));
             format!(
@@ -76,27 +57,20 @@ mod tests {
     use super::*;
 
     /// The last of `count` nodes is leaving.
-    fn problem(count: u64, signing: &[u64], is_upgraded: bool) -> Option<String> {
+    fn problem(count: u64, signing: &[u64]) -> Option<String> {
         let after = (1..=count).fold(Registry::default(), |registry, node_id| {
             let state = if node_id == count { NodeState::Leaving } else { NodeState::Member };
             registry.with(NodeRecord { node_id, ..NodeRecord::default() }.in_state(state))
         });
-        missing_majority(&after, &signing.iter().copied().map(NodeId::new).collect(), |_| is_upgraded)
+        missing_majority(&after, &signing.iter().copied().map(NodeId::new).collect())
     }
 
     #[test]
     fn a_removal_needs_a_majority_of_both_sets() {
-        assert_eq!(problem(4, &[1, 2, 4], true), None);
-        assert_eq!(problem(3, &[1, 2], true), None);
-        assert_eq!(problem(2, &[1, 2], true), None);
-        assert!(problem(4, &[1, 2], true).unwrap().contains("3 of the nodes 1, 2, 3, 4, but node 3"));
-        assert!(problem(3, &[1, 3], true).unwrap().contains("2 of the nodes 1, 2, but node 2"));
-    }
-
-    #[test]
-    fn a_leaving_node_of_an_older_release_does_not_count() {
-        assert_eq!(problem(4, &[1, 2, 3, 4], false), None);
-        assert!(problem(4, &[1, 2, 4], false).unwrap().contains("node 4 must be upgraded"));
-        assert!(problem(2, &[1, 2], false).unwrap().contains("node 2 must be upgraded"));
+        assert_eq!(problem(4, &[1, 2, 4]), None);
+        assert_eq!(problem(3, &[1, 2]), None);
+        assert_eq!(problem(2, &[1, 2]), None);
+        assert!(problem(4, &[1, 2]).unwrap().contains("3 of the nodes 1, 2, 3, 4, but node 3"));
+        assert!(problem(3, &[1, 3]).unwrap().contains("2 of the nodes 1, 2, but node 2"));
     }
 }

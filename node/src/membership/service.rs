@@ -43,7 +43,7 @@ use super::{
 use crate::{
     consensus::{Consensus, Membership, Role, Status},
     context::NodeContext,
-    peer::{Joined, VersionCheck},
+    peer::Joined,
     sequencer::{Sequencer, SubmitError},
     signer::Signer,
     store::faults::StoreFault,
@@ -66,7 +66,6 @@ struct Inner {
     consensus: Consensus,
     sequencer: Sequencer,
     signer: Signer,
-    versions: VersionCheck,
     /// Held while a change is judged and committed.
     judging: Mutex<()>,
     /// What the driver is doing, or waiting for.
@@ -87,20 +86,13 @@ pub struct Invited {
 
 impl MembershipService {
     #[must_use]
-    pub fn new(
-        node: &NodeContext,
-        consensus: &Consensus,
-        sequencer: &Sequencer,
-        signer: &Signer,
-        versions: VersionCheck,
-    ) -> Self {
+    pub fn new(node: &NodeContext, consensus: &Consensus, sequencer: &Sequencer, signer: &Signer) -> Self {
         Self(
             Arc::new(Inner {
                 node: node.clone(),
                 consensus: consensus.clone(),
                 sequencer: sequencer.clone(),
                 signer: signer.clone(),
-                versions,
                 judging: Mutex::default(),
                 doing: watch::Sender::new(String::new()),
                 certified: AtomicU64::new(0),
@@ -220,7 +212,7 @@ impl MembershipService {
     }
 
     async fn obstacle(&self, after: &Registry) -> Option<String> {
-        certifiable::obstacle(&self.0.node, &self.0.signer, &self.0.versions, after).await
+        certifiable::obstacle(&self.0.node, &self.0.signer, after).await
     }
 
     fn look<T>(&self, registry: &Registry, certified: bool, see: impl FnOnce(&Situation<'_>) -> T) -> T {

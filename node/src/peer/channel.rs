@@ -117,9 +117,9 @@ impl Dialler {
     }
 }
 
-/// Returns whether the peer responded. Older releases respond that they do not know the call.
+/// Returns whether the peer responded.
 pub(super) async fn ping(mut client: Client) -> bool {
-    client.ping(Blank {}).await.err().is_none_or(|status| status.code() == Code::Unimplemented)
+    client.ping(Blank {}).await.is_ok()
 }
 
 /// The client for calls to one peer.

@@ -431,8 +431,6 @@ fn status(refusal: Refusal) -> Status {
 
 #[cfg(test)]
 mod tests {
-    use tonic::Code;
-
     use super::*;
     use crate::{consensus::RefusalCode, peer::channel::peer_error};
 
@@ -441,28 +439,18 @@ mod tests {
     }
 
     #[test]
-    fn snapshot_refusals_are_compatible_with_older_peers_in_both_directions() {
-        for (refusal, old, code) in [
-            (
-                Refusal::InvalidSnapshot("x".into()),
-                (Code::FailedPrecondition, "snapshot refused: what it holds is wrong: x"),
-                RefusalCode::InvalidSnapshot,
-            ),
-            (
-                Refusal::HashMismatch { file: "x".into() },
-                (Code::InvalidArgument, "malformed message: x: the bytes do not match their hash"),
-                RefusalCode::HashMismatch,
-            ),
-            (
-                Refusal::Snapshot("x".into()),
-                (Code::FailedPrecondition, "snapshot refused: x"),
-                RefusalCode::Other,
-            ),
+    fn a_snapshot_refusal_keeps_its_code_whatever_its_message() {
+        for (refusal, code) in [
+            (Refusal::InvalidSnapshot("x".into()), RefusalCode::InvalidSnapshot),
+            (Refusal::HashMismatch { file: "x".into() }, RefusalCode::HashMismatch),
+            (Refusal::Snapshot("x".into()), RefusalCode::Other),
         ] {
             let sent = status(refusal);
-            assert_eq!((sent.code(), sent.message()), old);
-            assert_eq!(received(&Status::new(old.0, old.1)), code);
-            assert_eq!(received(&Status::with_metadata(old.0, "reworded", sent.metadata().clone())), code);
+            assert_eq!(
+                received(&Status::with_metadata(sent.code(), "reworded", sent.metadata().clone())),
+                code
+            );
+            assert_eq!(received(&Status::new(sent.code(), sent.message())), RefusalCode::Other);
         }
     }
 

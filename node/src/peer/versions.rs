@@ -3,7 +3,7 @@
 //! Contract: every call, and every answer to one, says which versions of `quorate.peer.v1` its sender speaks, and which
 //! program it is. Two nodes that speak a version in common speak the newest of them. Two that have none in common do not
 //! talk: the one that is called refuses, the one that calls takes no answer, both show it ([`RefusedPeers`]), and try
-//! again after a pause. A node that says nothing speaks version 1, like the releases before this check.
+//! again after a pause. A node that says nothing speaks version 1.
 //!
 //! A node also says how many [features](quorate_ledger::features) its release knows. That is remembered: a leader puts none
 //! into a block that another node does not know. One that says nothing knows none.
@@ -11,7 +11,7 @@
 //! Nothing else depends on it: who a node is, its certificate proves.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     fmt,
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
@@ -36,7 +36,7 @@ const PROGRAM_HEADER: &str = "quorate-version";
 /// Name of the metadata entry with the number of the newest feature that a program knows.
 const FEATURES_HEADER: &str = "quorate-features";
 
-/// Name of the metadata entry by which a node says that it does not apply `limits.message_bytes` to its peers.
+/// Without this metadata entry, a leader of 0.3.0 assumes that this node applies `limits.message_bytes` to its peers.
 const LARGE_MESSAGES_HEADER: &str = "quorate-large-messages";
 
 /// Characters of another program's version that are shown.
@@ -94,8 +94,6 @@ pub struct VersionCheck {
     refused: RefusedPeers,
     /// Number of the newest feature that each peer knows, as it last said.
     features: Arc<Mutex<BTreeMap<NodeId, u32>>>,
-    /// Peers whose last call or response lacked [`LARGE_MESSAGES_HEADER`].
-    limited: Arc<Mutex<BTreeSet<NodeId>>>,
     clock: Clock,
 }
 
@@ -103,14 +101,7 @@ impl VersionCheck {
     /// Node `own` speaks these versions; the peers it refuses are shown in `refused`.
     #[must_use]
     pub fn new(own: NodeId, spoken: Versions, refused: RefusedPeers) -> Self {
-        Self {
-            own,
-            spoken,
-            refused,
-            features: Arc::default(),
-            limited: Arc::default(),
-            clock: Clock::system(),
-        }
+        Self { own, spoken, refused, features: Arc::default(), clock: Clock::system() }
     }
 
     /// Whom this node refuses.
@@ -145,7 +136,6 @@ impl VersionCheck {
         };
         let features = said.get(FEATURES_HEADER).and_then(|value| text(value).parse().ok());
         self.note_features(peer, features.unwrap_or(0));
-        self.note_client_limit(peer, !said.contains_key(LARGE_MESSAGES_HEADER));
         let wire = said.get(WIRE_HEADER).map(text);
         let versions = wire.as_deref().map_or(Some(UNSAID), Versions::parse);
         if versions.is_some_and(|versions| versions.common(self.spoken).is_some()) {
@@ -173,19 +163,6 @@ impl VersionCheck {
     #[must_use]
     pub fn features_of(&self, peer: NodeId) -> u32 {
         self.features().get(&peer).copied().unwrap_or(0)
-    }
-
-    /// Whether `peer` runs a release that applies `limits.message_bytes` to the messages of other nodes too.
-    pub(crate) fn applies_client_limit(&self, peer: NodeId) -> bool {
-        lock(&self.limited).contains(&peer)
-    }
-
-    pub(crate) fn note_client_limit(&self, peer: NodeId, applies: bool) {
-        if applies {
-            lock(&self.limited).insert(peer);
-        } else {
-            lock(&self.limited).remove(&peer);
-        }
     }
 
     /// Notes what `peer` says it knows.
@@ -256,18 +233,6 @@ mod tests {
             versions.check(peer, &headers).unwrap();
             assert_eq!(versions.features_of(peer), knows, "{said:?}");
         }
-    }
-
-    #[test]
-    fn an_older_peer_applies_the_client_limit_until_it_is_upgraded() {
-        let peer = NodeId::new(2);
-        let versions = VersionCheck::new(NodeId::new(1), SPOKEN, RefusedPeers::default());
-        versions.check(peer, &MetadataMap::new()).unwrap();
-        assert!(versions.applies_client_limit(peer));
-        let mut headers = http::HeaderMap::new();
-        versions.announce(&mut headers);
-        versions.check(peer, &MetadataMap::from_headers(headers)).unwrap();
-        assert!(!versions.applies_client_limit(peer));
     }
 
     #[test]

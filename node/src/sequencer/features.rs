@@ -1,4 +1,4 @@
-//! Requests that need a [feature](quorate_ledger::features), or have a size, that older releases do not accept.
+//! Requests that need a [feature](quorate_ledger::features) that older releases do not accept.
 //!
 //! Contract: such a request gets into a block only after `_system` has recorded the feature. The leader writes that record
 //! with the first such request, and only if every other node has said, since this one started, that it knows the feature.
@@ -16,14 +16,10 @@ use quorate_ledger::{
 
 use super::{gather::SubmitError, system_records};
 use crate::{
-    config::Limits,
     consensus::{Consensus, Role},
     context::NodeContext,
     peer::VersionCheck,
 };
-
-/// An upper bound of the bytes that a block and an append request add to a single request.
-const FRAMING_BYTES: usize = 512;
 
 /// Knows which features blocks may hold, and which nodes know more. Cheap to clone.
 #[derive(Clone)]
@@ -70,24 +66,6 @@ impl FeatureGate {
         let record = (FEATURES_KEY.to_vec(), FeaturesRecord { newest }.encode_to_vec());
         let record = system_records::request(key, vec![record], Vec::new(), &self.node.clock);
         record.map(Some).map_err(|error| SubmitError::Stopped(error.to_string()))
-    }
-
-    /// Refuses a request that some node could not receive. Once in the log, it would block everything behind it.
-    pub(super) fn check_size(&self, bytes: usize) -> Result<(), SubmitError> {
-        let too_large = |limit, limited_by| Err(SubmitError::TooLarge { bytes, limit, limited_by });
-        if bytes > Limits::MAX_BLOCK_BYTES {
-            return too_large(Limits::MAX_BLOCK_BYTES, "replication".to_owned());
-        }
-        // Older releases do not report their limit, so it is assumed to equal ours.
-        let limit = self.node.limits.message_bytes.saturating_sub(FRAMING_BYTES);
-        if bytes <= limit {
-            return Ok(());
-        }
-        let accepts = |node| !self.peers.applies_client_limit(node);
-        match unaware(&self.node.state.view().cluster().registry, self.node.id, accepts).first() {
-            Some(node) => too_large(limit, format!("the older release on node {node}")),
-            None => Ok(()),
-        }
     }
 
     /// Why a node cannot join, if blocks may hold features that it does not know.

@@ -49,9 +49,9 @@ pub enum SubmitError {
     },
     /// The request could not be replicated. Nothing was done.
     #[error(
-        "the request takes {bytes} bytes in the log, but {limited_by} accepts only {limit}: split it into smaller transactions"
+        "the request takes {bytes} bytes in the log, but replication accepts only {limit}: split it into smaller transactions"
     )]
-    TooLarge { bytes: usize, limit: usize, limited_by: String },
+    TooLarge { bytes: usize, limit: usize },
     /// Leadership was lost while the block was in flight: it may have been committed, or may still be.
     #[error("the outcome is unknown: ask again with the same idempotency key")]
     OutcomeUnknown,

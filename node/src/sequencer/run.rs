@@ -138,7 +138,10 @@ impl Sequencer {
             _ => Some(self.admission.enter(patience).map_err(|expected| SubmitError::Late { expected })?),
         };
         let weight = request.encoded_len();
-        self.features.check_size(weight)?;
+        // Once in the log, a request that no node can receive would block everything behind it.
+        if weight > Limits::MAX_BLOCK_BYTES {
+            return Err(SubmitError::TooLarge { bytes: weight, limit: Limits::MAX_BLOCK_BYTES });
+        }
         let permits = u32::try_from(weight).map_err(|_| SubmitError::Full)?;
         let share = Arc::clone(&self.bytes).try_acquire_many_owned(permits).map_err(|_| SubmitError::Full)?;
         // Boxed, so that the future of an ordinary write stays small.

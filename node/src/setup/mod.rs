@@ -1,6 +1,5 @@
 //! Creates the files of a cluster: a new one ([`quorate_config::provision`]), or one that continues the history of another,
-//! restored from a backup ([`restore()`]) or recovered after the loss of a quorum ([`recover()`]). [`downgrade()`] prepares
-//! those of one node for the release before.
+//! restored from a backup ([`restore()`]) or recovered after the loss of a quorum ([`recover()`]).
 //!
 //! Contract of a continued cluster: it has its own id, origin, keys and certificates, and every leaf of the
 //! old one. Each node's data directory contains that history before the node is started, as if it were a
@@ -13,7 +12,6 @@
 //! no cluster.
 
 mod continuation;
-mod downgrade;
 mod recover;
 mod restore;
 mod successor;
@@ -21,7 +19,6 @@ mod survivor_backup;
 mod survivors;
 
 pub(crate) use continuation::check_history;
-pub use downgrade::{DowngradeError, downgrade};
 pub use recover::{Recovered, Survivor, recover};
 pub use restore::{Restored, restore};
 pub use successor::ContinueError;

@@ -1,7 +1,7 @@
 //! Signs [deferred](super::deferral) statements when they are demanded or overdue.
 //!
 //! No message exists for a demand. A node signs the checkpoint that one of its calls waits for, and its peers answer that signature
-//! with their own. A node of an older release signs every checkpoint, and so gets all of theirs.
+//! with their own.
 
 use std::time::Duration;
 

@@ -28,7 +28,7 @@ impl SigningTime {
     /// Records the clocks of those of the `other_voters` that responded. Returns whether they form a majority with this node.
     pub(crate) fn confirm(&self, other_voters: usize, clocks_us: impl Iterator<Item = Option<u64>>) -> bool {
         let own = self.clock.now();
-        // A peer that is too old to report its clock must not keep this node from renewing its signatures.
+        // A peer that does not report its clock yet must not keep this node from renewing its signatures.
         let mut clocks: Vec<_> = clocks_us.map(|clock| clock.map_or(own, Micros::new)).chain([own]).collect();
         clocks.sort_unstable();
         let Some(reached) = clocks.iter().nth_back(other_voters.div_ceil(2)) else { return false };

@@ -43,6 +43,7 @@ pub fn list_access<E>(
         inherited_credentials: view.inherited_credentials.values().map(shown_credential).collect(),
         disabled_issuers: view.disabled_issuers.values().map(issuer).collect::<Result<_, E>>()?,
         revoked_keys: view.revocations.iter().map(|id| Bytes::copy_from_slice(id.as_bytes())).collect(),
+        // Clients of 0.3.0 refuse some changes without these.
         supports_sso: true,
         supports_client_options: true,
     })

@@ -26,7 +26,7 @@ pub struct ItemParts {
     pub written: Option<TransactionProof>,
     /// As of a log index: the transaction with the key's next write.
     pub superseded_by: Option<TransactionProof>,
-    /// Whether the key has a value; unspecified if a server of release 0.1.0 does not say.
+    /// Whether the key has a value.
     pub state: KeyState,
 }
 

@@ -84,8 +84,6 @@ pub enum Notice {
     AliasesUnread(String),
     /// The history of this key is too large to be read, so a retraction has not restored its earlier value.
     NotRepaired(String),
-    /// The ledger has its first version range, which clients of earlier releases do not see.
-    FirstRange,
     /// An advisory was not withdrawn under its alias, because it also blocks another vulnerability.
     AdvisoryKept {
         /// The id of the advisory.
@@ -105,62 +103,64 @@ impl Notice {
 impl fmt::Display for Notice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let text = match self {
-        Self::UnversionedPackage(url) => format!("{url} has no version, and does not stand for all versions"),
-        Self::UnusedExclude(pattern) => {
-            format!("--exclude '{pattern}' left nothing out: no file or directory has this name or path")
-        }
-        Self::NotExcluded(path) => format!(
-            "{} is not left out: it was given as an argument, perhaps by shell expansion of a *; --exclude applies only \
+            Self::UnversionedPackage(url) => {
+                format!("{url} has no version, and does not stand for all versions")
+            }
+            Self::UnusedExclude(pattern) => {
+                format!("--exclude '{pattern}' left nothing out: no file or directory has this name or path")
+            }
+            Self::NotExcluded(path) => format!(
+                "{} is not left out: it was given as an argument, perhaps by shell expansion of a *; --exclude applies only \
              inside directories",
-            path.display()
-        ),
-        Self::Skipped(skipped) => skipped.to_string(),
-        Self::EmptySbom(path) => format!("the SBOM {} lists no component", path.display()),
-        Self::MissingIndex(directory) => {
-            format!("the repository has no index in {}, so its packages are left out", line(directory))
-        }
-        Self::ComponentsKept(kept) => {
-            format!("already recorded, and left unchanged: {}", count(*kept, "component"))
-        }
-        Self::ComponentNotTrusted { component, verdict } => format!(
-            "{} stays {}; `quorate notarize hash:{} --retrust` trusts it again",
-            line(&component.name),
-            if matches!(verdict, Verdict::Unknown | Verdict::Invalid) {
-                "without a valid record"
-            } else {
-                verdict.word()
-            },
-            component.key()
-        ),
-        Self::UnnamedComponent { sbom, component } => format!(
-            "{}: a component has no name, package URL or SHA-256, so no untrust can match it: {}",
-            line(sbom),
-            line(component)
-        ),
-        Self::StillWithdrawn { name, withdrawal } => still_withdrawn(&line(name), withdrawal),
-        Self::AliasDropped { name, withdrawal } => format!(
-            "{} is no longer linked to {}, which stays {}",
-            line(name),
-            line(&withdrawal.identity.to_string()),
-            withdrawal.verdict.word()
-        ),
-        Self::AdvisoryKept { id, selected } => format!(
-            "{} stays in force, because it is also an advisory of {}; withdraw that too, or the advisory by its own ID",
-            line(id),
-            line(selected)
-        ),
-        Self::AliasesUnread(name) => format!(
-            "{} is untrusted, but its history is too large to be read, so a check under another of its names may miss that; \
+                path.display()
+            ),
+            Self::Skipped(skipped) => skipped.to_string(),
+            Self::EmptySbom(path) => format!("the SBOM {} lists no component", path.display()),
+            Self::MissingIndex(directory) => {
+                format!("the repository has no index in {}, so its packages are left out", line(directory))
+            }
+            Self::ComponentsKept(kept) => {
+                format!("already recorded, and left unchanged: {}", count(*kept, "component"))
+            }
+            Self::ComponentNotTrusted { component, verdict } => format!(
+                "{} stays {}; `quorate notarize hash:{} --retrust` trusts it again",
+                line(&component.name),
+                if matches!(verdict, Verdict::Unknown | Verdict::Invalid) {
+                    "without a valid record"
+                } else {
+                    verdict.word()
+                },
+                component.key()
+            ),
+            Self::UnnamedComponent { sbom, component } => format!(
+                "{}: a component has no name, package URL or SHA-256, so no untrust can match it: {}",
+                line(sbom),
+                line(component)
+            ),
+            Self::StillWithdrawn { name, withdrawal } => still_withdrawn(&line(name), withdrawal),
+            Self::AliasDropped { name, withdrawal } => format!(
+                "{} is no longer linked to {}, which stays {}",
+                line(name),
+                line(&withdrawal.identity.to_string()),
+                withdrawal.verdict.word()
+            ),
+            Self::AdvisoryKept { id, selected } => format!(
+                "{} stays in force, because it is also an advisory of {}; withdraw that too, or the advisory by its own ID",
+                line(id),
+                line(selected)
+            ),
+            Self::AliasesUnread(name) => format!(
+                "{} is untrusted, but its history is too large to be read, so a check under another of its names may miss that; \
              remove the excess with `quorate retract`, and repeat this command",
-            line(name)
-        ),
-        Self::NotRepaired(key) => {
-            format!("the history of {} is too large to be read, so its earlier value was not restored", line(key))
-        }
-        Self::FirstRange => "this is the ledger's first version range, and clients of earlier releases do not see ranges: add \
-             requires = [\"ranges\"] to each gate policy, which makes their gates refuse everything until they are upgraded"
-            .to_owned(),
-    };
+                line(name)
+            ),
+            Self::NotRepaired(key) => {
+                format!(
+                    "the history of {} is too large to be read, so its earlier value was not restored",
+                    line(key)
+                )
+            }
+        };
         f.write_str(&text)
     }
 }

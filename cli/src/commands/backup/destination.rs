@@ -6,7 +6,7 @@ use std::sync::Arc;
 use quorate_admin::backup::{COMPLETE_IT, Unreached};
 use quorate_archive::{NewDirectory, Storage};
 use quorate_archive_s3::Location;
-use quorate_client::{BackupReport, Error};
+use quorate_client::BackupReport;
 
 use crate::error::CliError;
 use crate::output::Output;
@@ -22,11 +22,8 @@ pub(crate) fn open(location: &Location, output: Output) -> Result<(Arc<dyn Stora
 
 /// Records a backup in the audit trail. The backup is complete, so a failure is only a warning.
 pub(super) async fn report(session: &Session, report: BackupReport) {
-    match session.client.report_backup(report).await {
-        Ok(()) => {}
-        // Earlier releases do not record backups.
-        Err(Error::Server { code, .. }) if code == "Unimplemented" => {}
-        Err(error) => session.output.warn(&format!("the audit trail does not record this backup: {error}")),
+    if let Err(error) = session.client.report_backup(report).await {
+        session.output.warn(&format!("the audit trail does not record this backup: {error}"));
     }
 }
 

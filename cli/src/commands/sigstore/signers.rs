@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::path::PathBuf;
 
 use quorate_sigstore::{
-    Error, RootId, RootSummary, Rule, RuleDefinition, SignerRegistry, Signers, Standing, TrustedRoot,
+    Error, RootId, RootSummary, RuleDefinition, SignerRegistry, Signers, Standing, TrustedRoot,
     read_public_key,
 };
 
@@ -217,13 +217,6 @@ async fn apply(
     let exit = show(&after, output)?;
     if after == before {
         output.hint("nothing has changed");
-    }
-    let is_restricted = |signers: &Signers| signers.rules().values().any(Rule::is_restricted);
-    if is_restricted(&after) && !is_restricted(&before) {
-        output.warn(
-            "earlier releases cannot read signers once one has a trusted root or a source: upgrade every gate, gateway, auditor \
-             and client that uses them, or remove this signer",
-        );
     }
     if after.roots().len() > before.roots().len() && !before.roots().is_empty() {
         output.hint("this trusted root differs from the stored ones; `quorate sigstore update-root` updates each separately");

@@ -7,15 +7,12 @@ use std::time::Duration;
 use prost::Message as _;
 use quorate_base::time::clock::Deadline;
 use quorate_proto::v1::{self, ledger_client::LedgerClient};
-use tonic::Code;
 use tonic::transport::Channel;
 
 use super::stream::{Answer, AnswerReader, AnswerReceiver, CommitStream, Ended, unknown};
 
-/// After a stream failed, commits are calls for this long...
+/// After a stream failed, commits are calls for this long.
 const PAUSE: Duration = Duration::from_secs(1);
-/// ...and for this long after a replica said that it does not support such streams.
-const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(600);
 
 /// Sends commits to one replica.
 #[derive(Debug)]
@@ -62,7 +59,7 @@ impl CommitSender {
     /// Hands a commit to the stream. `None`: it has to be a call of its own, for one of these reasons:
     ///
     /// - No other commit is in flight: there is nothing to share, and a call is less work.
-    /// - A stream failed a moment ago, or the replica does not support them.
+    /// - A stream failed a moment ago.
     /// - The stream has as many unanswered requests as the replica accepts.
     /// - The commit is large, so that sharing a message saves nothing.
     pub(super) fn enqueue(
@@ -104,8 +101,10 @@ impl CommitSender {
         tokio::spawn(async move {
             let ended = reader.run(client, queue).await;
             // First the pause, then the callers: those who have to send again must not open the next stream at once.
-            if let (Some(pause), Some(current)) = (pause_after(&ended), shared.upgrade()) {
-                lock(&current).paused_until = Some(Deadline::after(pause));
+            if !matches!(ended, Ended::Closed(None))
+                && let Some(current) = shared.upgrade()
+            {
+                lock(&current).paused_until = Some(Deadline::after(PAUSE));
             }
             reader.finish(&ended);
         });
@@ -143,15 +142,6 @@ impl InFlight<'_> {
                 Some(Err(unknown(&sender.endpoint, &message)))
             }
         }
-    }
-}
-
-/// How long no stream is opened after one ended like this.
-fn pause_after(ended: &Ended) -> Option<Duration> {
-    match ended {
-        Ended::NotOpened(status) if status.code() == Code::Unimplemented => Some(UNSUPPORTED_PAUSE),
-        Ended::Closed(None) => None,
-        _ => Some(PAUSE),
     }
 }
 

@@ -233,7 +233,7 @@ pub(super) enum Ended {
     /// The replica ended it, or the connection did.
     Closed(Option<Status>),
     /// It was never opened, and nothing that was written to it was read.
-    NotOpened(Status),
+    NotOpened,
     /// The replica sent something that no honest replica sends.
     Dishonest(Distrust),
     /// Requests were left unanswered.
@@ -278,7 +278,7 @@ impl AnswerReader {
     pub(super) fn finish(&self, ended: &Ended) {
         let unknown = |message: &str| Some(Err(unknown(&self.endpoint, message)));
         self.requests.end(|| match ended {
-            Ended::NotOpened(_) => None,
+            Ended::NotOpened => None,
             Ended::Closed(None) => unknown("the replica ended the stream of commits"),
             Ended::Closed(Some(status)) => {
                 unknown(&format!("the stream of commits broke: {}", status.message()))
@@ -301,7 +301,7 @@ impl AnswerReader {
                 let has_no_effect = status.code() == Code::Unimplemented
                     || was_never_sent(&status)
                     || detail(&status).is_some_and(|detail| detail.no_effect);
-                if has_no_effect { Ended::NotOpened(status) } else { Ended::Closed(Some(status)) }
+                if has_no_effect { Ended::NotOpened } else { Ended::Closed(Some(status)) }
             }
         }
     }

@@ -87,7 +87,7 @@ impl ledger_server::Ledger for Node {
         &self,
         _: Request<v1::SubmitEvidenceRequest>,
     ) -> Result<Response<v1::SubmitEvidenceResponse>, Status> {
-        Err(Status::unimplemented("as in an earlier release"))
+        Err(Status::unimplemented("no evidence"))
     }
 
     async fn login(&self, request: Request<v1::LoginRequest>) -> Result<Response<v1::LoginResponse>, Status> {
@@ -108,7 +108,7 @@ impl ledger_server::Ledger for Node {
         request: Request<Streaming<v1::CommitStreamRequest>>,
     ) -> Result<Response<Self::CommitStreamStream>, Status> {
         if self.state().has_no_streams {
-            return Err(Status::unimplemented("an older replica"));
+            return Err(Status::unimplemented("no streams"));
         }
         Ok(Response::new(super::streamed::answers(self.clone(), request.into_inner())))
     }

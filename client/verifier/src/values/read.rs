@@ -262,6 +262,6 @@ mod tests {
         };
         assert_eq!(said(v1::KeyState::Present), KeyState::Present);
         assert_eq!(said(v1::KeyState::Expired), KeyState::Expired);
-        assert_eq!(said(v1::KeyState::Unspecified), KeyState::Expired, "release 0.1.0 does not say");
+        assert_eq!(said(v1::KeyState::Unspecified), KeyState::Expired, "the replica does not say");
     }
 }

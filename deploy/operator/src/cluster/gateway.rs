@@ -12,11 +12,7 @@ use crate::objects::gateway::{Versions, deployment, name};
 /// Fails until the rollout is complete, so that the condition Ready covers the gateway.
 pub(super) async fn apply(kube: &Kubernetes, cluster: &QuorateCluster) -> Result<()> {
     let Some(gateway) = &cluster.spec.gateway else {
-        return match kube.api::<Deployment>().get(&name(cluster)).await {
-            // The RBAC rules of earlier releases give no access to Deployments, and must keep working without a gateway.
-            Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => Ok(()),
-            _ => kube.delete(&deployment(cluster, &Gateway::default(), &Versions::default())).await,
-        };
+        return kube.delete(&deployment(cluster, &Gateway::default(), &Versions::default())).await;
     };
     let api_key = match &gateway.sigstore {
         Some(sigstore) => key_secret(kube, cluster, &sigstore.principal).await?.resource_version(),

@@ -17,7 +17,7 @@ pub(super) struct Inventory {
     pub(super) invitation: Option<Secret>,
     pub(super) volumes: BTreeMap<Id, PersistentVolumeClaim>,
     pub(super) pods: BTreeMap<Id, Pod>,
-    /// An error does not stop the round: the RBAC rules of earlier releases do not allow reading these.
+    /// An error does not stop the round, because only the report needs these.
     pub(super) locations: Result<BTreeMap<Id, Location>>,
 }
 

@@ -1,4 +1,4 @@
-//! The directory of a log store: how it is made, whose it is, and how it gets from one format to the other.
+//! The directory of a log store: how it is made, whose it is, and how it gets from format 1 to the present one.
 
 use std::{
     fs, io,
@@ -10,12 +10,9 @@ use super::{
     fault::LogFault,
     floor::Floor,
     format_1,
-    identity::{FORMAT_VERSION, Identity, sync_directory},
-    index::Indexes,
+    identity::{Identity, sync_directory},
     journal::Journal,
-    recover::recover,
     segment::Folder,
-    tail::Tail,
 };
 
 fn floor_path(dir: &Path) -> PathBuf {
@@ -35,7 +32,7 @@ pub(super) fn create(dir: &Path, identity: Identity) -> Result<(), LogFault> {
     fs::create_dir_all(&new).map_err(LogFault::io(&new))?;
     Floor::create(&floor_path(&new))?;
     Journal::create(Folder::of_store(&new), Head::default())?;
-    identity.write(&identity_path(&new), FORMAT_VERSION)?;
+    identity.write(&identity_path(&new))?;
     fs::rename(&new, dir).map_err(LogFault::io(dir))?;
     sync_directory(dir.parent().unwrap_or(Path::new(".")))
 }
@@ -80,28 +77,9 @@ fn carry_over(dir: &Path, identity: Identity, floor: &Floor, segment_bytes: u64)
     // If the disk is full, the release before needs the room.
     format_1::read(dir, &floor.promise(), segment_bytes).inspect_err(|_| drop(remove(segments.path())))?;
     sync_directory(dir)?;
-    identity.write(&identity_path(dir), FORMAT_VERSION)?;
-    tracing::info!(path = %dir.display(), "the log is now in format 2; release 0.1.0 reads it only after `quorate downgrade`");
+    identity.write(&identity_path(dir))?;
+    tracing::info!(path = %dir.display(), "the log is now in format 2");
     Ok(())
-}
-
-/// Brings the store to format 1; false if it is in that. Here too the identity file decides: **if we crash**, whatever belongs
-/// to the other format is removed by the next call or the next start.
-pub(super) fn downgrade(dir: &Path, identity: Identity) -> Result<bool, LogFault> {
-    check_closed(dir, identity)?;
-    let mut floor = Floor::open(&floor_path(dir))?;
-    let (segments, database) = (Folder::of_store(dir), dir.join(format_1::DATABASE));
-    let is_newer = check_owner(dir, identity)? > 1;
-    if is_newer {
-        let journal = recover(segments.clone(), &mut floor, Tail::new(0, 0))?;
-        remove(&database)?;
-        format_1::write(dir, &journal).inspect_err(|_| drop(remove(&database)))?;
-        sync_directory(dir)?;
-        identity.write(&identity_path(dir), 1)?;
-    }
-    remove(Indexes::of(&segments).path())?;
-    remove(segments.path())?;
-    Ok(is_newer)
 }
 
 /// Removes a folder, if it is there.

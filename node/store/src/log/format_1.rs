@@ -1,4 +1,4 @@
-//! Copies between segments and format 1, that of release 0.1.0.
+//! Converts a log of format 1, that of release 0.1.0, to segments.
 //!
 //! Format 1 is a RocksDB database in `db/`. Column family `log`: the key is the index as 8 bytes big-endian, the value a
 //! `quorate.peer.v1.Entry`. Column family `meta`: `vote`, `committed`, `purged`, `records` (their count and digest), and one row
@@ -9,13 +9,13 @@ use std::{collections::BTreeMap, fs::File, path::Path};
 use bytes::Bytes;
 use prost::Message;
 use quorate_proto::peer::v1 as pb;
-use rocksdb::{ColumnFamily, DB, DBRecoveryMode, Direction, IteratorMode, Options, WriteOptions};
+use rocksdb::{ColumnFamily, DB, DBRecoveryMode, Direction, IteratorMode, Options};
 use rustix::fs::{FlockOperation, fcntl_lock};
 
 use super::{
     change::{Change, Head},
-    checksum::{checked, checksum},
-    contents::{Held, check_follows},
+    checksum::checked,
+    contents::check_follows,
     fault::LogFault,
     floor::Promise,
     journal::Journal,
@@ -33,7 +33,6 @@ const COMMITTED: &[u8] = b"committed";
 const PURGED: &[u8] = b"purged";
 const RECORDS: &[u8] = b"records";
 const RECORD_PREFIX: &[u8] = b"r/";
-const READ_AT_ONCE: usize = 4 << 20;
 
 /// Takes the lock that a process has on the database while it is open. The floor has none in this format.
 pub(super) fn lock(dir: &Path) -> Result<File, LogFault> {
@@ -72,42 +71,6 @@ pub(super) fn read(dir: &Path, promise: &Promise, segment_bytes: u64) -> Result<
     }
     journal.sync()?;
     recover::check(&journal.state().contents, promise)
-}
-
-/// Writes what the journal holds into a new database in `dir`, synced.
-pub(super) fn write(dir: &Path, journal: &Journal) -> Result<(), LogFault> {
-    let mut options = Options::default();
-    options.create_if_missing(true);
-    options.create_missing_column_families(true);
-    let db = DB::open_cf(&options, dir.join(DATABASE), [LOG, META])?;
-    let mut unlogged = WriteOptions::default();
-    unlogged.disable_wal(true);
-    let put = |name, key: &[u8], value: &[u8]| {
-        let row = [value, &checksum(key, value)].concat();
-        Ok::<_, LogFault>(db.put_cf_opt(family(&db, name)?, key, row, &unlogged)?)
-    };
-    let Head { bounds, records, .. } = journal.state().contents.head(0);
-    let markers = [
-        (PURGED, bounds.purged.map(|id| pb::LogId::from(id).encode_to_vec())),
-        (COMMITTED, bounds.committed.map(|id| pb::LogId::from(id).encode_to_vec())),
-        (VOTE, bounds.vote.map(|vote| pb::Vote::from(vote).encode_to_vec())),
-        (RECORDS, Some(pb::RecordsState::from(records.state()).encode_to_vec())),
-    ];
-    for (key, value) in markers {
-        value.map_or(Ok(()), |value| put(META, key, &value))?;
-    }
-    for (key, value) in records.with_prefix(b"") {
-        put(META, &[RECORD_PREFIX, &key].concat(), &value)?;
-    }
-    let mut next = next_index(bounds.purged);
-    while next < next_index(bounds.last) {
-        let held: Vec<Held> = journal.state().contents.held(next, u64::MAX, READ_AT_ONCE).collect();
-        for entry in journal.read(&held)? {
-            next = next_index(Some(entry.id));
-            put(LOG, &entry.id.index.to_be_bytes(), &pb::Entry::from(entry).encode_to_vec())?;
-        }
-    }
-    [LOG, META].into_iter().try_for_each(|name| Ok(db.flush_cf(family(&db, name)?)?))
 }
 
 /// The entry in a row. Its own index must be that of the row.

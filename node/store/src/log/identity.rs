@@ -36,9 +36,9 @@ impl Identity {
     }
 
     /// Writes the file, synced, and syncs its directory.
-    pub(crate) fn write(&self, path: &Path, format_version: u32) -> Result<(), LogFault> {
+    pub(crate) fn write(&self, path: &Path) -> Result<(), LogFault> {
         let message = pb::LogIdentity {
-            format_version,
+            format_version: FORMAT_VERSION,
             cluster_id: Bytes::copy_from_slice(&self.cluster_id),
             node_id: self.node_id,
         };

@@ -8,10 +8,7 @@
 //! an older release has left behind matches no other segment. Without a matching index, the segment is read. An entry is checked
 //! whenever it is read, with or without an index.
 
-use std::{
-    fs, io,
-    path::{Path, PathBuf},
-};
+use std::{fs, io, path::PathBuf};
 
 use prost::Message;
 
@@ -40,10 +37,6 @@ pub(super) struct Indexes(PathBuf);
 impl Indexes {
     pub(super) fn of(folder: &Folder) -> Self {
         Self(folder.path().with_file_name("indexes"))
-    }
-
-    pub(super) fn path(&self) -> &Path {
-        &self.0
     }
 
     fn path_of(&self, segment: u64) -> PathBuf {

@@ -111,11 +111,6 @@ impl LogStore {
         directory::check_closed(dir, identity)
     }
 
-    /// Writes a store that is not open in format 1. False if it was in that format already.
-    pub fn downgrade(dir: &Path, identity: Identity) -> Result<bool, LogFault> {
-        directory::downgrade(dir, identity)
-    }
-
     /// Opens the log store at `dir`. Checks who it belongs to, and that it holds everything its floor promises. A store of
     /// an older format is carried over.
     ///

@@ -11,7 +11,7 @@
 use std::sync::{Arc, Weak};
 
 use quorate_core::{
-    entry::{CommitLeaf, Leaf, TransactionLeaf},
+    entry::{CommitLeaf, Leaf},
     hash::Hash,
     position::{LogIndex, TreeSize},
     system::dropped::DroppedLedger,
@@ -109,17 +109,6 @@ impl LedgerView {
             return Ok(Some(dropped.last_leaf().leaf.clone()));
         }
         self.with_chunk(index, |chunk| Ok(chunk.entry(index)?.ok_or(NotAChunk)?.leaf().to_vec())).map(Some)
-    }
-
-    /// The transaction leaf at `index`; `None` also if the leaf is of another kind.
-    pub fn transaction_leaf(&self, index: LogIndex) -> Result<Option<TransactionLeaf>, StoreFault> {
-        let Some(bytes) = self.leaf(index)? else {
-            return Ok(None);
-        };
-        match Leaf::decode(&bytes).map_err(|error| self.damaged_leaf(index, error))? {
-            Leaf::Transaction(leaf) => Ok(Some(leaf)),
-            Leaf::Commit(_) | Leaf::Opaque(_) => Ok(None),
-        }
     }
 
     /// The leaves from `first` on, in order.

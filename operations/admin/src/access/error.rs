@@ -31,8 +31,6 @@ pub enum AccessError {
     RevokedKey(String),
     #[error("{0} has no roles, but keys or issuer rules of its previous owner are still valid")]
     PreviousOwner(String),
-    #[error("this change needs a newer release on every node")]
-    NodesTooOld,
     #[error("the issuer {issuer} has no rule for {principal}")]
     UnknownRule { issuer: String, principal: String },
     #[error("the issuer {0} is new, so it needs a rule")]
@@ -64,8 +62,6 @@ impl Diagnose for AccessError {
         match self {
             Self::Client(error) => error.diagnose(),
             Self::NotApplied | Self::UnreadableRecord(_) | Self::Record { .. } => Kind::Failed.diagnosis(),
-            // The reason that a node would have given.
-            Self::NodesTooOld => Kind::Conflict.diagnosis().because("nodes_too_old"),
             Self::UnknownPrincipal(_) => Kind::NotFound.advise("`quorate access list` lists the principals"),
             Self::NoGrants(name) => Kind::NotFound.advise(format!(
                 "`quorate access add {name} --role ROLE --ledger NAME` adds a principal with its first role and key"

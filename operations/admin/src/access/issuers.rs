@@ -110,7 +110,7 @@ fn with_change(now: &Access, new: &IssuerChange) -> Result<AccessChange, AccessE
     let known = now.issuers.iter().find(|issuer| issuer.name == new.issuer);
     let mut issuer =
         known.cloned().unwrap_or_else(|| Issuer { name: new.issuer.clone(), ..Issuer::default() });
-    issuer.allows_choice |= known.is_none() && new.client_id.is_some() && now.supports_client_options;
+    issuer.allows_choice |= known.is_none() && new.client_id.is_some();
     if let Some(rule) = new.rule.as_ref().filter(|rule| !issuer.rules.contains(rule)) {
         refuse_narrower_rule(&issuer, rule)?;
     }
@@ -253,9 +253,8 @@ mod tests {
     #[test]
     fn only_a_new_issuer_allows_a_choice_by_default() {
         let people = IssuerChange { client_id: Some("a".into()), ..first() };
-        let upgraded = |access| Access { supports_client_options: true, ..access };
-        assert!(apply(&upgraded(Access::default()), &people).issuers[0].allows_choice);
-        let earlier = upgraded(apply(&Access::default(), &people));
+        assert!(apply(&Access::default(), &people).issuers[0].allows_choice);
+        let earlier = apply(&Access::default(), &people);
         let changed = IssuerChange { scopes: Some("email".into()), ..people };
         assert!(!apply(&earlier, &changed).issuers[0].allows_choice);
     }

@@ -32,8 +32,7 @@ pub(crate) async fn proven_access(client: &Client) -> Result<(Access, SystemReco
     let logins = claimed.credentials.into_iter().filter(|key| !key.issuer.is_empty());
     let Ok(access) =
         list_access::<Infallible>(records.view(), closed, logins, |key| Ok(Some(records.revision(key))));
-    let Access { supports_sso, supports_client_options, .. } = claimed;
-    Ok((Access { supports_sso, supports_client_options, ..access }, records))
+    Ok((access, records))
 }
 
 /// A new or restored cluster answers reads shortly before its first transaction, which writes its members and initial roles.

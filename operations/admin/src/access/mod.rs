@@ -37,7 +37,7 @@ pub use mode::{Lockout, set_closed};
 pub use quorate_proto::convert::OpenRule;
 pub use registered::{KeyMismatch, WantedKey};
 pub use retry::change;
-pub(crate) use retry::{is_retryable, refuse_unsupported};
+pub(crate) use retry::is_retryable;
 pub use rules::is_wider_rule;
 pub(crate) use rules::refuse_open_rules;
 pub(crate) use trails::{is_unwritten, owns_control, trails_under};

@@ -1,6 +1,6 @@
 //! One change of who may do what, decided on what the cluster says now.
 
-use quorate_client::{Access, AccessChange, Client, Error, Issuer, Outcome};
+use quorate_client::{Access, AccessChange, Client, Error, Outcome};
 
 use super::error::AccessError;
 use super::rules::refuse_open_rules;
@@ -24,7 +24,6 @@ pub async fn change(
         if wanted == AccessChange::default() {
             return Ok(now);
         }
-        refuse_unsupported(&now, &wanted)?;
         refuse_open_rules(&now, &wanted)?;
         match client.change_access(wanted).await {
             Err(error) if is_retryable(&error) => failed = Some(error),
@@ -32,20 +31,6 @@ pub async fn change(
         }
     }
     Err(failed.map_or(AccessError::NotApplied, AccessError::from))
-}
-
-/// An older leader would ignore the new fields, and apply the rest.
-pub(crate) fn refuse_unsupported(now: &Access, wanted: &AccessChange) -> Result<(), AccessError> {
-    let is_new =
-        |issuer: &Issuer| !issuer.client_id.is_empty() || !issuer.certificates.is_empty() || issuer.disabled;
-    if !now.supports_sso && (!wanted.revoked_keys.is_empty() || wanted.issuers.iter().any(is_new)) {
-        return Err(AccessError::NodesTooOld);
-    }
-    let has_options = |issuer: &Issuer| !issuer.client_secret.is_empty() || issuer.allows_choice;
-    if !now.supports_client_options && wanted.issuers.iter().any(has_options) {
-        return Err(AccessError::NodesTooOld);
-    }
-    Ok(())
 }
 
 /// Whether another administrator came first, or the change may have been made. Either shows when it is decided again.

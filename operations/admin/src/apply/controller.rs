@@ -11,7 +11,7 @@ use super::error::ApplyError;
 use super::history;
 use super::options::Undeclared;
 use super::roles::{self, Trails};
-use crate::access::{refuse_unsupported, trails_under};
+use crate::access::trails_under;
 
 /// The roles of each principal.
 pub type Roles = BTreeMap<String, Vec<Grant>>;
@@ -59,7 +59,6 @@ pub async fn apply_roles(
         plan.write.principals.retain(|principal| plan.changes.iter().any(|it| it.name == principal.name));
     }
     if !plan.write.principals.is_empty() {
-        refuse_unsupported(now, &plan.write)?;
         client.change_access(plan.write).await?;
     }
     Ok(AppliedRoles { done: plan.changes, withheld })

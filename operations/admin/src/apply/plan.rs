@@ -19,7 +19,7 @@ use super::ledgers::{CONCURRENT_READS, is_junk, read_signers};
 use super::options::{Options, Undeclared};
 use super::roles::{Trails, is_first_client_unchanged};
 use super::{history, signers};
-use crate::access::{OpenRule, proven_access, refuse_open_rules, refuse_unsupported, trails_under};
+use crate::access::{OpenRule, proven_access, refuse_open_rules, trails_under};
 use crate::trail::{self, find};
 
 /// Compares a declaration with a cluster, and applies it. The client must be that of an administrator.
@@ -216,7 +216,6 @@ impl Reconciler<'_> {
         if !options.is_operator {
             access.refuse_lockout(now, client.public_key().as_deref())?;
         }
-        refuse_unsupported(now, &access.write)?;
         refuse_open_rules(now, &access.write)?;
         if !options.restore_revoked {
             history::mark_access(client, now, &mut access).await?;

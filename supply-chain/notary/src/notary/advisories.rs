@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_client::{Committed, Error as ClientError, PutOptions, Query, Transaction};
+use quorate_client::{Committed, Error as ClientError, PutOptions, Transaction};
 use quorate_core::hash::sha256;
 use quorate_keys::registry::RANGE;
 use quorate_verdict::rule::{AdvisoryRange, Decision, Lifts, Names, SelectionChange, StatedRange};
@@ -156,22 +156,15 @@ impl Notary {
         recorded: &mut Recorded,
         idempotency_key: Option<&[u8]>,
     ) -> Result<(), Error> {
-        let mut is_first = !ranges.is_empty() && self.has_no_ranges().await?;
         let (artifacts, ranges): (Vec<_>, Vec<_>) = ranges.into_iter().unzip();
         let total = recorded.places.len() + ranges.len();
         let mut digests = artifacts.iter().map(|artifact| artifact.sha256);
-        for (number, batch) in batches(&ranges).enumerate() {
+        for batch in batches(&ranges) {
             let additions = Additions::of(batch);
             let key = idempotency_key.map(|key| transaction_key(key, recorded.places.len()));
             let incomplete =
                 |error| Error::Incomplete { recorded: recorded.places.len(), total, source: Box::new(error) };
             let committed = self.commit_indexed(&additions, key.as_deref()).await.map_err(incomplete)?;
-            if number == 0 && committed.known && key.is_some() {
-                is_first = match self.before(committed.index) {
-                    Some(earlier) => earlier.has_no_ranges().await?,
-                    None => true,
-                };
-            }
             let revisions: BTreeMap<_, _> = additions.0.keys().zip(committed.revisions.clone()).collect();
             for (stated, digest) in batch.iter().zip(&mut digests) {
                 let revision = revisions[&AdvisoryRange::key(stated.range.package()).to_string()];
@@ -181,9 +174,6 @@ impl Notary {
         }
         recorded.artifacts.extend(artifacts);
         recorded.ranges = ranges;
-        if is_first {
-            recorded.artifacts.notify(&*self.observer, Notice::FirstRange);
-        }
         Ok(())
     }
 
@@ -216,15 +206,6 @@ impl Notary {
             }
             result => result?,
         })
-    }
-
-    /// The role `writer` cannot find out, and gets no notice.
-    pub(super) async fn has_no_ranges(&self) -> Result<bool, Error> {
-        let scan = self.ledger.scan(Query::Prefix(RANGE.prefix().into()), self.read_options);
-        match scan.with_absent().keys_only().page_size(1).next_page().await {
-            Err(ClientError::Denied { .. }) => Ok(false),
-            page => Ok(page?.is_none_or(|page| page.entries.is_empty())),
-        }
     }
 }
 

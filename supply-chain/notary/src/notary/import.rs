@@ -8,7 +8,6 @@ use super::advisories::{Additions, check_id, check_stored_form, encode, put_deci
 use super::handle::{IN_FLIGHT, Notary};
 use super::lookup::Lookup;
 use crate::error::{AdvisoryError, Error};
-use crate::observer::Notice;
 
 /// A transaction takes no further advisory beyond this many writes...
 const MAX_WRITES: usize = 1_000;
@@ -69,7 +68,6 @@ impl Notary {
     pub async fn import(&self, advisories: &[Advisory], options: ImportOptions) -> Result<Imported, Error> {
         let mut imported = Imported::default();
         let mut authority = if options.retrust { Importer::Lift } else { Importer::Record };
-        let mut is_first = !options.dry_run && self.has_no_ranges().await?;
         let mut pending: Vec<&Advisory> = advisories.iter().collect();
         for attempt in 1..=MAX_ATTEMPTS {
             let mut lookup = Lookup::new(self).quiet();
@@ -83,10 +81,6 @@ impl Notary {
             for (batch, result) in batches.into_iter().zip(results) {
                 match result {
                     Ok(()) => {
-                        if is_first && batch.updates.iter().any(|(_, update)| !update.ranges.is_empty()) {
-                            is_first = false;
-                            self.observer.notice(&Notice::FirstRange);
-                        }
                         imported.transactions += usize::from(!options.dry_run);
                         batch.updates.into_iter().for_each(|(it, update)| imported.add(it, update.change));
                         continue;

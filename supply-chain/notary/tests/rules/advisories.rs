@@ -26,8 +26,7 @@ fn tomorrow() -> Micros {
 async fn a_range_covers_later_records_until_it_is_withdrawn_and_confers_no_trust() {
     let fixture = Fixture::new().await;
     let first = fixture.untrust("pkg:npm/x@<1.2.0").await;
-    assert!(first.artifacts.notices().contains(&Notice::FirstRange));
-    assert!(!fixture.untrust("pkg:npm/y@*").await.artifacts.notices().contains(&Notice::FirstRange));
+    fixture.untrust("pkg:npm/y@*").await;
 
     let later = fixture.notarize("pkg:npm/x@1.1.0").await;
     assert!(

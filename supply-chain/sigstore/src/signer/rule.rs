@@ -154,14 +154,6 @@ impl Rule {
         }
     }
 
-    /// Whether it has a trusted root or requires a source. Earlier releases cannot read signers that include such a rule.
-    pub const fn is_restricted(&self) -> bool {
-        match &self.0 {
-            Kind::Identity(it) if it.source_repository.is_some() || it.source_ref.is_some() => true,
-            _ => self.root().is_some(),
-        }
-    }
-
     /// Whether it admits everything that `narrow` does and more, as far as their patterns show.
     pub(super) fn is_wider_than(&self, narrow: &Self) -> bool {
         let has_same_authority = self.authorities() == narrow.authorities() && self.root() == narrow.root();

@@ -67,11 +67,6 @@ impl View {
         if search.missing.is_empty() { Ok(search.judgement) } else { Err(search.missing) }
     }
 
-    /// The keys of all records that count for an artifact, including its own.
-    pub fn records_of(&self, artifact: &Artifact) -> BTreeSet<Hash> {
-        self.search(artifact).records
-    }
-
     /// The number of stored aliases that a judgement of the artifact follows.
     pub fn reach(&self, artifact: &Artifact) -> usize {
         self.search(artifact).steps

@@ -16,8 +16,7 @@ pub(super) struct ClientOptions {
     /// Stop using the client secret; it stays readable in the cluster's history
     #[arg(long, conflicts_with_all = ["public_client_secret", "ca_file"])]
     no_client_secret: bool,
-    /// Let a person in several groups choose one with --as. Upgrade all gates first: earlier releases count that person once for
-    /// each group [default for a new provider]
+    /// Let a person in several groups choose one with --as [default for a new provider]
     #[arg(long, conflicts_with = "ca_file")]
     allow_choice: bool,
     /// Make a person always act as the first of their principals that may write

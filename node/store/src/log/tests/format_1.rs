@@ -123,17 +123,3 @@ fn a_damaged_database_is_refused_and_left_as_it_is() {
     assert!(matches!(refusal(&cut), LogFault::ShorterThanPromised { .. }));
     refusal(&files.without(named("sst").unwrap()));
 }
-
-#[test]
-fn a_store_goes_back_whole_and_only_while_it_is_closed() {
-    let (dir, store) = format_1(|_| {}).open().unwrap();
-    assert!(matches!(LogStore::downgrade(dir.path(), IDENTITY), Err(LogFault::InUse { .. })));
-    drop(store);
-    assert!(LogStore::downgrade(dir.path(), IDENTITY).unwrap());
-    assert_eq!(LogStore::check_owner(dir.path(), IDENTITY).unwrap(), 1);
-    let back = Files::of(dir.path());
-    assert!(back.segments().is_empty());
-    assert!(!LogStore::downgrade(dir.path(), IDENTITY).unwrap());
-    assert!(Files::of(dir.path()) == back);
-    is_carried_over(&back);
-}

@@ -24,8 +24,6 @@ enum Step {
     Put(u8, u8),
     Reopen,
     PowerCut,
-    /// To format 1 and back.
-    Downgrade,
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -39,7 +37,6 @@ fn step() -> impl Strategy<Value = Step> {
         2 => (0..4_u8, any::<u8>()).prop_map(|(key, value)| Step::Put(key, value)),
         1 => Just(Step::Reopen),
         1 => Just(Step::PowerCut),
-        1 => Just(Step::Downgrade),
     ]
 }
 
@@ -112,7 +109,7 @@ impl Model {
                 self.records.insert(key, value);
             }
             Step::Seal => _ = block_on(store.seal()),
-            Step::Reopen | Step::PowerCut | Step::Downgrade => {}
+            Step::Reopen | Step::PowerCut => {}
         }
     }
 
@@ -144,11 +141,8 @@ proptest! {
         let mut store = open(&dir.path().join("log")).unwrap();
         let mut model = Model { term: 1, ..Model::default() };
         for step in steps {
-            if matches!(step, Step::Reopen | Step::Downgrade) {
+            if matches!(step, Step::Reopen) {
                 drop(store);
-                if matches!(step, Step::Downgrade) {
-                    LogStore::downgrade(&dir.path().join("log"), IDENTITY).unwrap();
-                }
                 store = open(&dir.path().join("log")).unwrap();
             }
             if matches!(step, Step::PowerCut) {

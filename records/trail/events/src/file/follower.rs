@@ -375,10 +375,6 @@ impl Follower {
             return;
         }
         (position.start, position.finished) = (position.end, Some(finished));
-        if position.end == 0 && self.current.is_none() {
-            // Earlier releases read the files that were modified after this time.
-            position.modified_ns = finished.last.map_or(0, |last| last.modified_ns);
-        }
         self.output.chunks.push(Chunk { position: Some(*position), ..Chunk::default() });
     }
 
