@@ -107,9 +107,7 @@ def authentication(answer: str) -> Authentication:
     """Convert the result of that call, which is the document ``authentication``."""
     report = json.loads(answer)
     checked = (
-        Finding(
-            it["name"], it["sha256"], it["status"], it["reason"], _concerns_of(it), it["advisory"], refusals_of(it)
-        )
+        Finding(it["name"], it["sha256"], it["status"], it["reason"], _concerns_of(it), it["advisory"], refusals_of(it))
         for it in report["artifacts"]
     )
     unchecked = (Finding(it["name"], None, "unchecked", it["reason"]) for it in report.get("unchecked", ()))
