@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use quorate_core::hash::{Hash, leaf_hash};
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_core::tree::tile::{
-    Tile, TileError, TileFull, TileKind, TilePath, TilePathError, TileReader, TileSource, subroot, tiles_of,
+    Tile, TileError, TileFull, TileKind, TilePath, TilePathError, TileReader, TileSource, tiles_of,
 };
 use quorate_core::tree::{
     Frontier, MemoryTree, NodeReader, TreeError, consistency_path, inclusion_path, root_at,
@@ -157,14 +157,12 @@ fn a_tile_knows_exactly_the_nodes_that_its_hashes_complete() {
                 let complete = level <= 8 && (index + 1) << level <= width.try_into().unwrap();
                 let node = complete.then(|| tree.read(level, index).unwrap());
                 assert_eq!(tile.node(level, index), node, "{level} {index} of {width}");
-                assert_eq!(subroot(tile.hashes(), level, index), node, "{level} {index} of {width}");
             }
         }
         assert_eq!(tile.root().is_some(), tile.is_full());
     }
     assert_eq!(Tile::from_hashes(&[Hash::ZERO; 257]), Err(TileFull));
     assert_eq!(Tile::new().node(0, u64::MAX), None);
-    assert_eq!(subroot(&[Hash::ZERO; 300], 0, 256), None);
 }
 
 #[test]

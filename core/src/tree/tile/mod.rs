@@ -16,7 +16,7 @@ mod nodes;
 mod path;
 mod reader;
 
-pub use nodes::{Tile, TileFull, subroot};
+pub use nodes::{Tile, TileFull};
 pub use path::{MAX_LEVEL, TileKind, TilePath, TilePathError, tiles_of};
 pub use reader::{TileError, TileReader, TileSource};
 

@@ -125,28 +125,6 @@ fn end_of(level: u8, index: u64) -> Option<usize> {
     usize::try_from(index).ok()?.checked_add(1)?.checked_shl(u32::from(level)).filter(|end| *end <= FULL)
 }
 
-/// Hash of node `index` of `level` within a tile (level 0 are the tile's hashes, level 8 is the one over all
-/// 256), from the hashes alone: 2^level − 1 SHA-256. For one node of a tile that is not kept; otherwise a
-/// [`Tile`] is cheaper. `None` if the hashes below the node are not all there.
-#[must_use]
-pub fn subroot(hashes: &[Hash], level: u8, index: u64) -> Option<Hash> {
-    let end = end_of(level, index)?;
-    let width = 1_usize.checked_shl(u32::from(level))?;
-    complete_root(hashes.get(end.checked_sub(width)?..end)?)
-}
-
-/// Root over a power of two of hashes, at most 256: the recursion is at most 8 deep.
-fn complete_root(hashes: &[Hash]) -> Option<Hash> {
-    match hashes {
-        [] => None,
-        [hash] => Some(*hash),
-        _ => {
-            let (left, right) = hashes.split_at(hashes.len() / 2);
-            Some(node_hash(&complete_root(left)?, &complete_root(right)?))
-        }
-    }
-}
-
 /// A tile that is full takes no more hashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a tile holds at most 256 hashes")]
