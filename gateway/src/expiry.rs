@@ -1,14 +1,12 @@
 //! Warns before the gateway's TLS certificate or the CA of a Sigstore signer expires. The client library warns of the gateway's
 //! own credential.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_base::time::expiry::{Reminders, Validity};
+use quorate_base::time::expiry::Reminders;
 use quorate_base::time::{clock, rfc3339_secs};
 use quorate_client::Micros;
-use quorate_net::tls::first_to_expire;
-use quorate_sigstore::Signers;
+use quorate_cluster::expiry::expiring_signers;
 use tokio::time::{sleep, timeout};
 
 use crate::certificate::Certificate;
@@ -17,22 +15,6 @@ use crate::telemetry::Telemetry;
 
 const INTERVAL: Duration = Duration::from_secs(60);
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The Sigstore signers whose CA is due for replacement, each with the expiry time.
-///
-/// Only the rule of a signer that is valid longest counts, and only until it expires, because rules stay registered to verify
-/// earlier signatures.
-pub fn expiring_signers(signers: &Signers, now: Micros) -> Vec<(&str, Micros)> {
-    let mut longest = BTreeMap::<&str, Validity>::new();
-    for (name, rule) in signers.registrations() {
-        let Some(validity) = first_to_expire(&rule.authorities()) else { continue };
-        if longest.get(name).is_none_or(|known| known.until < validity.until) {
-            longest.insert(name, validity);
-        }
-    }
-    longest.retain(|_, validity| validity.is_due(now) && now < validity.until);
-    longest.into_iter().map(|(name, validity)| (name, validity.until)).collect()
-}
 
 /// Keeps the metric up to date, and logs each warning once a day. Never returns.
 pub(crate) async fn watch(certificate: Option<&Certificate>, rekor: Option<&Rekor>, telemetry: &Telemetry) {

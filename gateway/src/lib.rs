@@ -32,6 +32,5 @@ pub use admission::fuzz_admission_review;
 pub use api::{fuzz_if_match, fuzz_transaction_body};
 pub use config::{AdmissionConfig, Config, Limits, LogConfig, TlsFiles, WebhookCredential};
 pub use error::GatewayError;
-pub use expiry::expiring_signers;
 pub use server::Gateway;
 pub use telemetry::METRICS;

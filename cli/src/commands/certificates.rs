@@ -83,19 +83,8 @@ certificate is valid for 825 days.
 
 /// The document `certificates`.
 #[derive(Debug, Serialize)]
-struct Document {
-    certificates: Vec<Certificate>,
-}
-
-#[derive(Debug, Serialize)]
-struct Certificate {
-    /// `null` for an operator's.
-    node: Option<String>,
-    /// `server`, `peer` or `operator`.
-    certificate: &'static str,
-    file: String,
-    renewed: bool,
-    ends: Option<String>,
+struct Document<'a> {
+    certificates: &'a [Renewed],
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
@@ -114,8 +103,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
                 && let Some(found) = find_operator(&authority, cluster_file, out)?
             {
                 IfNotExists::report_unchanged(global.output(), found.file.display());
-                let document = Document { certificates: vec![certificate(found)] };
-                return global.output().result("certificates", &document, table);
+                return show(global, &[found]);
             }
             let made = issue_operator(&authority, cluster_file, out, clock::now()).map_err(wrong)?;
             global.output().hint(&format!(
@@ -123,7 +111,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
                  needed if the cluster is not hardened)",
                 quoted(&made.file)
             ));
-            global.output().result("certificates", &Document { certificates: vec![certificate(made)] }, table)
+            show(global, &[made])
         }
     }
 }
@@ -152,22 +140,19 @@ fn renew(global: &Global, renewal: &Renewal<'_>, folders: &[PathBuf]) -> Result<
     let (mut certificates, mut failed) = (Vec::new(), Vec::new());
     for folder in folders {
         match renewal.directory(folder) {
-            Ok(renewed) => certificates.extend(renewed.into_iter().map(certificate)),
+            Ok(renewed) => certificates.extend(renewed),
             Err(error) => failed.push(format!("{}: {error}", folder.display())),
         }
     }
-    let of_nodes = certificates.iter().any(|certificate| certificate.renewed && certificate.node.is_some());
-    let of_operators =
-        certificates.iter().filter(|certificate| certificate.renewed && certificate.node.is_none());
-    let of_operators: Vec<PathBuf> =
-        of_operators.map(|certificate| PathBuf::from(&certificate.file)).collect();
     if !certificates.is_empty() {
-        global.output().result("certificates", &Document { certificates }, table)?;
+        show(global, &certificates)?;
     }
-    if of_nodes {
+    let (of_nodes, of_operators): (Vec<_>, Vec<_>) =
+        certificates.iter().filter(|it| it.renewed).partition(|it| it.node.is_some());
+    if !of_nodes.is_empty() {
         global.output().hint("copy each node's tls/ to its machine; the node loads it within 30 seconds");
     }
-    for file in &of_operators {
+    for Renewed { file, .. } in &of_operators {
         global.output().hint(&format!(
             "in a hardened cluster, the new key cannot write or administer until you list it with the previous one: `quorate \
              hardening add-key {} --cert {} --cert-key {}`; then revoke the previous certificate and delete its files",
@@ -185,24 +170,14 @@ fn renew(global: &Global, renewal: &Renewal<'_>, folders: &[PathBuf]) -> Result<
     if failed.is_empty() { Ok(Exit::Done) } else { Err(wrong(failed.join("; "))) }
 }
 
-fn certificate(renewed: Renewed) -> Certificate {
-    Certificate {
-        node: renewed.node.map(|node| node.to_string()),
-        certificate: renewed.certificate,
-        file: renewed.file.display().to_string(),
-        renewed: renewed.renewed,
-        ends: renewed.ends.map(|ends| time::rfc3339_secs(ends.as_secs())),
-    }
-}
-
-fn table(document: &Document) -> String {
+fn show(global: &Global, certificates: &[Renewed]) -> Result<Exit, CliError> {
     let mut table = Table::new(["NODE", "CERTIFICATE", "ENDS", "", "FILE"]);
-    for one in &document.certificates {
+    for one in certificates {
+        let ends = text::or_dash(one.ends.map(|ends| time::rfc3339_secs(ends.as_secs())));
         let renewed = if one.renewed { "new" } else { "kept" };
-        let node = one.node.as_deref().unwrap_or("-");
-        table.row([node, one.certificate, one.ends.as_deref().unwrap_or("-"), renewed, &one.file]);
+        table.row([&text::or_dash(one.node), one.certificate, &ends, renewed, &one.file.to_string_lossy()]);
     }
-    table.to_string()
+    global.output().result("certificates", &Document { certificates }, |_| table.to_string())
 }
 
 #[cfg(test)]
@@ -218,7 +193,7 @@ mod tests {
             renewed: true,
             ends: Some(quorate_core::position::Micros::new(1_790_000_000_000_000)),
         };
-        let document = serde_json::to_string(&Document { certificates: vec![certificate(renewed)] }).unwrap();
+        let document = serde_json::to_string(&Document { certificates: &[renewed] }).unwrap();
         let expected = concat!(
             r#"{"certificates":[{"node":"2","certificate":"peer","file":"node-2/tls/peer.crt","#,
             r#""renewed":true,"ends":"2026-09-21T14:13:20Z"}]}"#

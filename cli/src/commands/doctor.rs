@@ -6,23 +6,15 @@ use std::fs;
 use std::path::PathBuf;
 
 use quorate_admin::access::ClientKey;
-use quorate_cluster::diagnosis::{self, Diagnosis};
-use quorate_cluster::expiry;
+use quorate_base::time::clock;
+use quorate_cluster::diagnosis::Diagnosis;
 use quorate_config::check::{Finding, Verdict, operator_certificate};
-use quorate_runtime::clock::Clock;
-use serde::Serialize;
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::output::Table;
 use crate::process::block_on;
 use crate::session::Session;
-
-#[cfg(feature = "server")]
-mod node;
-mod restore;
-mod sigstore;
-mod untrusts;
 
 /// Diagnose problems with a node or a cluster
 #[derive(Debug, clap::Args)]
@@ -46,57 +38,36 @@ pub(crate) struct Args {
     config: Option<PathBuf>,
 }
 
-/// The document `doctor`.
-#[derive(Debug, Serialize)]
-struct Document {
-    /// `ok`, `warn` or `fail`: the worst of all.
-    verdict: &'static str,
-    findings: Vec<Line>,
-}
-
-/// A finding.
-#[derive(Debug, Serialize)]
-struct Line {
-    check: &'static str,
-    subject: String,
-    verdict: &'static str,
-    found: String,
-    /// What to do; `null` if all is well.
-    next: Option<String>,
-}
-
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    let Diagnosis { findings, roots_differ } = block_on(examine(global, args))?;
-    let worst = findings.iter().map(|finding| finding.verdict).max().unwrap_or(Verdict::Ok);
-    global.output().result("doctor", &document(findings, worst), table)?;
-    Ok(match worst {
-        _ if roots_differ => Exit::Unverified,
+    let diagnosis = block_on(examine(global, args))?;
+    global.output().result("doctor", &diagnosis, table)?;
+    Ok(match diagnosis.verdict {
+        _ if diagnosis.roots_differ => Exit::Unverified,
         Verdict::Fail => Exit::Error,
         Verdict::Ok | Verdict::Warn => Exit::Done,
     })
 }
 
 async fn examine(global: &Global, args: &Args) -> Result<Diagnosis, CliError> {
-    let clock = Clock::system();
-    let mut diagnosis = match &args.config {
+    let mut diagnosis = Diagnosis::default();
+    match &args.config {
         #[cfg(feature = "server")]
-        Some(path) => node::examine(global, path, &clock).await,
+        Some(path) => {
+            let clock = quorate_runtime::clock::Clock::system();
+            let (findings, loaded) = quorate_node::doctor::examine(path, &clock).await;
+            diagnosis.add(findings);
+            if let Some((config, cluster)) = loaded {
+                diagnosis.examine_from_node(&config, &cluster, global.timeout).await;
+            }
+        }
         #[cfg(not(feature = "server"))]
         Some(_) => return Err(crate::client_only::unavailable("doctor --config")),
         None => {
             let session = Session::open(global).await?;
-            let mut diagnosis = diagnosis::examine(&session.client, session.ledger_name.as_str(), None).await;
-            // Reads from a failing cluster would only delay the report.
-            if diagnosis.findings.iter().all(|finding| finding.verdict != Verdict::Fail) {
-                diagnosis.findings.extend(restore::examine(&session.client).await);
-                diagnosis.findings.extend(expiry::examine(&session.client).await);
-                diagnosis.findings.extend(sigstore::examine(&session.client).await);
-                diagnosis.findings.extend(untrusts::examine(&session).await);
-            }
-            diagnosis
+            diagnosis.examine(&session.client, &session.ledger_name).await;
         }
-    };
-    diagnosis.findings.extend(operator(global, &clock));
+    }
+    diagnosis.add(operator(global));
     Ok(diagnosis)
 }
 
@@ -104,40 +75,35 @@ async fn examine(global: &Global, args: &Args) -> Result<Diagnosis, CliError> {
 ///
 /// Other client certificates need not come from the cluster's CA. Only the nodes know whether they accept one, and they report its
 /// expiry.
-pub(super) fn operator(global: &Global, clock: &Clock) -> Option<Finding> {
+pub(super) fn operator(global: &Global) -> Option<Finding> {
     let settings = global.settings().ok()?;
     let (certificate, key, authority) = (settings.cert?, settings.cert_key?, settings.cacert?);
     let is_ordinary =
         fs::read(&certificate).is_ok_and(|pem| ClientKey::from_pem(&pem).is_ok_and(|key| !key.is_operator()));
-    (!is_ordinary).then(|| operator_certificate(&certificate, &key, &authority, clock.now()))
+    (!is_ordinary).then(|| operator_certificate(&certificate, &key, &authority, clock::now()))
 }
 
-fn document(findings: Vec<Finding>, worst: Verdict) -> Document {
-    let line = |finding: Finding| Line {
-        check: finding.check,
-        subject: finding.subject,
-        verdict: finding.verdict.name(),
-        found: finding.found,
-        next: Some(finding.next).filter(|next| !next.is_empty()),
-    };
-    Document { verdict: worst.name(), findings: findings.into_iter().map(line).collect() }
-}
-
-fn table(document: &Document) -> String {
+fn table(diagnosis: &Diagnosis) -> String {
     let mut table = Table::new(["", "CHECK", "OF", "FOUND"]);
-    let mut next = String::new();
-    for line in &document.findings {
-        table.row([line.verdict, line.check, &line.subject, &line.found]);
-        if let Some(advice) = &line.next {
-            next.push_str(&format!("{} {}: {advice}\n", line.verdict, line.check));
+    let mut steps = String::new();
+    for Finding { check, subject, verdict, found, next } in &diagnosis.findings {
+        table.row([verdict.name(), check, subject, found]);
+        if !next.is_empty() {
+            steps.push_str(&format!("{} {check}: {next}\n", verdict.name()));
         }
     }
-    if next.is_empty() { table.to_string() } else { format!("{table}\nnext:\n{next}") }
+    if steps.is_empty() { table.to_string() } else { format!("{table}\nnext:\n{steps}") }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn document(findings: Vec<Finding>) -> Diagnosis {
+        let mut diagnosis = Diagnosis::default();
+        diagnosis.add(findings);
+        diagnosis
+    }
 
     fn findings() -> Vec<Finding> {
         vec![
@@ -148,7 +114,7 @@ mod tests {
 
     #[test]
     fn the_document_keeps_its_form() {
-        let shown = serde_json::to_string(&document(findings(), Verdict::Warn)).unwrap();
+        let shown = serde_json::to_string(&document(findings())).unwrap();
         let expected = concat!(
             r#"{"verdict":"warn","findings":[{"check":"disk space","subject":"/data","verdict":"ok","#,
             r#""found":"900 of 1000 MiB are free","next":null},{"check":"swap","subject":"this machine","#,
@@ -159,8 +125,26 @@ mod tests {
 
     #[test]
     fn what_is_not_well_has_the_next_thing_to_do_under_the_table() {
-        let text = table(&document(findings(), Verdict::Warn));
+        let text = table(&document(findings()));
         assert!(text.contains("warn  swap") && text.ends_with("\nnext:\nwarn swap: swapoff -a\n"), "{text}");
-        assert!(!table(&document(vec![findings().remove(0)], Verdict::Ok)).contains("next:"));
+        assert!(!table(&document(vec![findings().remove(0)])).contains("next:"));
+    }
+
+    #[test]
+    #[cfg(feature = "server")]
+    fn each_limitation_leads_to_its_page() {
+        use std::time::Duration;
+
+        use quorate_client::Status;
+        use quorate_cluster::diagnosis::page_about;
+        use quorate_node::health::{Ailment, DiskGuard};
+
+        let page = |limitation: String| page_about(&Status { limitation, ..Status::default() });
+        let clock = Ailment::Clock { ahead_us: 70_000_000 }.to_string();
+        assert!(page(format!("it should not lead: {clock}")).ends_with("clock-wrong.md"), "{clock}");
+        let slow = Ailment::Slow { delay: Duration::from_secs(2) }.to_string();
+        assert!(page(format!("it should not lead: {slow}")).ends_with("slow-disk.md"), "{slow}");
+        let full = DiskGuard::new(&["/".into()], u64::MAX).low().unwrap();
+        assert!(page(full.clone()).ends_with("disk-full.md"), "{full}");
     }
 }

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use quorate_base::time::clock;
 use quorate_config::cluster::Cluster;
 use quorate_config::existing;
-use quorate_config::provision::{CONFIG_FILE, NodePlan, OPERATOR, Plan, RECOVERY, provision};
-use serde::Serialize;
+use quorate_config::layout::Layout;
+use quorate_config::provision::{CONFIG_FILE, OPERATOR, Plan, RECOVERY, provision};
 
 use crate::args::{Global, IfNotExists, NodesArgs};
 use crate::error::{CliError, Exit};
@@ -56,61 +56,19 @@ pub(crate) struct Args {
     if_not_exists: IfNotExists,
 }
 
-/// The document `init`.
-#[derive(Debug, Serialize)]
-struct Document {
-    cluster: String,
-    name: String,
-    out: String,
-    endpoints: Vec<String>,
-    policies: Vec<String>,
-    cacert: String,
-    cert: String,
-    cert_key: String,
-    /// The first client's certificate and its key; `null` in an open cluster.
-    client_cert: Option<String>,
-    client_key: Option<String>,
-    #[serde(flatten)]
-    recovery: Option<RecoveryFiles>,
-    nodes: Vec<Node>,
-}
-
-/// The paths of a hardened cluster's recovery key and its certificate.
-#[derive(Debug, Serialize)]
-pub(crate) struct RecoveryFiles {
-    recovery_cert: String,
-    recovery_key: String,
-}
-
-impl RecoveryFiles {
-    pub(crate) fn of(out: &Path, cluster: &Cluster) -> Option<Self> {
-        let path =
-            |extension| out.join(RECOVERY).join(RECOVERY).with_extension(extension).display().to_string();
-        cluster.hardening.is_some().then(|| Self { recovery_cert: path("crt"), recovery_key: path("key") })
-    }
-}
-
-#[derive(Debug, Serialize)]
-struct Node {
-    id: String,
-    host: String,
-    folder: String,
-    config: String,
-}
-
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let plan = Plan { open: args.open, ..args.nodes.plan(args.name.clone())? };
     if args.if_not_exists.is_set()
         && let Some(cluster) = find_existing(&plan, args)?
     {
-        global.output().result("init", &document(&args.out, &plan, &cluster), summary)?;
+        global.output().result("init", &Layout::of(&args.out, &plan, &cluster), summary)?;
         IfNotExists::report_unchanged(global.output(), format_args!("cluster {}", args.name));
         return Ok(Exit::Done);
     }
     // A second run would refuse a half-written directory.
     let cluster = uninterrupted(|| provision(&plan, &args.out, clock::now()))?
         .map_err(|error| CliError::usage(error, "`quorate init --help` shows an example"))?;
-    let document = document(&args.out, &plan, &cluster);
+    let document = Layout::of(&args.out, &plan, &cluster);
     global.output().result("init", &document, |document| {
         format!("{}\n{}", summary(document), steps(document, &program()))
     })
@@ -123,7 +81,7 @@ fn find_existing(plan: &Plan, args: &Args) -> Result<Option<Cluster>, CliError> 
     })
 }
 
-fn summary(Document { name, cluster, out, .. }: &Document) -> String {
+fn summary(Layout { name, cluster, out, .. }: &Layout) -> String {
     format!("cluster {name} ({cluster}) in {out}\n")
 }
 
@@ -131,34 +89,10 @@ fn summary(Document { name, cluster, out, .. }: &Document) -> String {
 #[cfg(feature = "server")]
 pub(crate) fn next_steps(out: &Path, nodes: &NodesArgs, cluster: &Cluster) -> Result<String, CliError> {
     let plan = nodes.plan(cluster.origin.name().to_owned())?;
-    Ok(steps(&document(out, &plan, cluster), &program()))
+    Ok(steps(&Layout::of(out, &plan, cluster), &program()))
 }
 
-fn document(out: &Path, plan: &Plan, cluster: &Cluster) -> Document {
-    let show = |path: &str| out.join(path).display().to_string();
-    let node = |node: &NodePlan| Node {
-        id: node.id.to_string(),
-        host: node.host.clone(),
-        folder: show(&format!("node-{}", node.id)),
-        config: show(&format!("node-{}/{CONFIG_FILE}", node.id)),
-    };
-    Document {
-        cluster: cluster.id.to_string(),
-        name: plan.name.clone(),
-        out: out.display().to_string(),
-        endpoints: cluster.members.values().map(|member| format!("https://{}", member.client)).collect(),
-        policies: ["client/default.policy", "client/_system.policy"].map(show).to_vec(),
-        cacert: show("client/authority.crt"),
-        cert: show(&format!("{OPERATOR}/operator.crt")),
-        cert_key: show(&format!("{OPERATOR}/operator.key")),
-        client_cert: (!plan.open).then(|| show("client/client.crt")),
-        client_key: (!plan.open).then(|| show("client/client.key")),
-        recovery: RecoveryFiles::of(out, cluster),
-        nodes: plan.nodes.iter().map(node).collect(),
-    }
-}
-
-fn steps(made: &Document, program: &str) -> String {
+fn steps(made: &Layout, program: &str) -> String {
     let mut text = String::new();
     let mut line = |words: String| writeln!(text, "{words}").unwrap_or(());
     line("Each node's directory holds its secret keys. Copy it to that node's machine and start the node there:".to_owned());
@@ -178,8 +112,8 @@ fn steps(made: &Document, program: &str) -> String {
         ),
     }
     line(format!("  export QUORATE_ENDPOINTS={}", shell_word(&made.endpoints.join(","))));
-    line(format!("  export QUORATE_POLICY={}", shell_word(&made.policies.join(","))));
-    line(format!("  export QUORATE_CACERT={}", shell_word(&made.cacert)));
+    line(format!("  export QUORATE_POLICY={}", shell_word(&made.operator.policies.join(","))));
+    line(format!("  export QUORATE_CACERT={}", shell_word(&made.operator.cacert)));
     if made.out.contains(',') {
         line("  # QUORATE_POLICY treats commas as separators: rename the directory first".to_owned());
     }
@@ -230,7 +164,7 @@ mod tests {
         };
         let out = dir.path().join("cluster");
         let cluster = provision(&plan, &out, clock::now()).unwrap();
-        let made = document(Path::new("cluster"), &plan, &cluster);
+        let made = Layout::of(Path::new("cluster"), &plan, &cluster);
         let text = steps(&made, "quorate");
         for words in [
             "scp -rp cluster/node-2 b.example:",
@@ -241,9 +175,10 @@ mod tests {
             assert!(text.contains(words), "{words} is not in:\n{text}");
         }
         for file in made
+            .operator
             .policies
             .iter()
-            .chain([&made.cacert])
+            .chain([&made.operator.cacert])
             .chain(&made.client_cert)
             .chain(&made.client_key)
             .chain(made.nodes.iter().map(|node| &node.config))
@@ -254,19 +189,11 @@ mod tests {
     #[test]
     fn what_is_printed_can_be_pasted_whatever_the_folder_is_called() {
         for out in ["my cluster", "it's", "$HOME", "a;b & (c)"] {
-            let made = Document {
-                cluster: "c".into(),
-                name: "n".into(),
+            let made = Layout {
                 out: out.into(),
                 endpoints: vec!["https://[::1]:7400".into()],
-                policies: vec![format!("{out}/default.policy"), format!("{out}/_system.policy")],
-                cacert: format!("{out}/authority.crt"),
-                cert: String::new(),
-                cert_key: String::new(),
-                client_cert: None,
-                client_key: None,
-                recovery: None,
-                nodes: Vec::new(),
+                operator: quorate_config::layout::OperatorFiles::of(Path::new(out)),
+                ..Layout::default()
             };
             let text = steps(&made, "quorate");
             let settings =
@@ -275,7 +202,12 @@ mod tests {
                 "{settings}\nprintf '%s|' \"$QUORATE_ENDPOINTS\" \"$QUORATE_POLICY\" \"$QUORATE_CACERT\""
             );
             let ran = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
-            let expected = format!("{}|{}|{}|", made.endpoints[0], made.policies.join(","), made.cacert);
+            let expected = format!(
+                "{}|{}|{}|",
+                made.endpoints[0],
+                made.operator.policies.join(","),
+                made.operator.cacert
+            );
             assert_eq!(String::from_utf8_lossy(&ran.stdout), expected);
         }
     }

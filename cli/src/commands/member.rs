@@ -4,13 +4,13 @@
 //! timeout, the same command waits again.
 
 use clap::Subcommand;
-use quorate_client::{InvitationInfo, MemberInfo, Members, Micros, NodeId};
-use quorate_cluster::membership::Goal;
+use quorate_client::NodeId;
+use quorate_cluster::membership::{Goal, Roster};
 use serde::Serialize;
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
-use crate::output::{Table, text, time};
+use crate::output::{Table, text};
 use crate::session::{Session, online};
 
 mod change;
@@ -109,40 +109,6 @@ enum Command {
     },
 }
 
-/// The document `members`.
-#[derive(Debug, Serialize)]
-struct Document {
-    epoch: String,
-    leader: Option<String>,
-    /// What the leader is changing about the members; empty when nothing is in progress.
-    change: String,
-    members: Vec<Member>,
-    invitations: Vec<Invitation>,
-}
-
-#[derive(Debug, Serialize)]
-struct Member {
-    node: String,
-    /// `joining`, `member`, `leaving` or `removed`.
-    state: String,
-    voter: bool,
-    leader: bool,
-    client_address: String,
-    peer_address: String,
-    cosigner_vkey: String,
-    /// Entries of the leader's log that it lacks; `null` for the leader, and where nothing is known.
-    behind: Option<String>,
-    silent_ms: Option<String>,
-    removed_in_epoch: Option<String>,
-}
-
-/// An invitation that can still be used.
-#[derive(Debug, Serialize)]
-struct Invitation {
-    node: String,
-    expires_at: String,
-}
-
 /// The document `drained`.
 #[derive(Debug, Serialize)]
 struct Drained {
@@ -171,11 +137,7 @@ async fn carry_out(global: &Global, session: &Session, command: &Command) -> Res
                 format!("node {} is {state}\n", document.node)
             });
         }
-        Command::List => {
-            let (members, health) = tokio::join!(admin.members(), session.client.health());
-            // A node that is cut off may still say that it leads.
-            Members { leader: health.leader().map_or(0, NodeId::get), ..members? }
-        }
+        Command::List => return output.result("members", &Roster::read(&session.client).await?, table),
         Command::Add { node, promote, change } => {
             let members = wait_for(session, Goal::CaughtUp(*node), change).await?;
             if *promote {
@@ -202,37 +164,10 @@ async fn carry_out(global: &Global, session: &Session, command: &Command) -> Res
             admin.members().await?
         }
     };
-    output.result("members", &document(&members), table)
+    output.result("members", &Roster::from(members), table)
 }
 
-fn document(members: &Members) -> Document {
-    let leader = Some(members.leader).filter(|leader| *leader != 0);
-    let member = |member: &MemberInfo| Member {
-        node: member.node_id.to_string(),
-        state: member.state.clone(),
-        voter: member.voter,
-        leader: leader == Some(member.node_id),
-        client_address: member.client_address.clone(),
-        peer_address: member.peer_address.clone(),
-        cosigner_vkey: member.cosigner_vkey.clone(),
-        behind: member.behind.map(|behind| behind.to_string()),
-        silent_ms: member.silent_ms.map(|silent| silent.to_string()),
-        removed_in_epoch: (member.state == "removed").then(|| member.removed_in_epoch.to_string()),
-    };
-    let invitation = |invitation: &InvitationInfo| Invitation {
-        node: invitation.node_id.to_string(),
-        expires_at: time::rfc3339(Micros::new(invitation.expires_at)),
-    };
-    Document {
-        epoch: members.epoch.to_string(),
-        leader: leader.map(|leader| leader.to_string()),
-        change: members.change.clone(),
-        members: members.members.iter().map(member).collect(),
-        invitations: members.invitations.iter().map(invitation).collect(),
-    }
-}
-
-fn table(document: &Document) -> String {
+fn table(document: &Roster) -> String {
     let mut table =
         Table::new(["NODE", "STATE", "VOTES", "BEHIND", "SILENT", "CLIENT ADDRESS", "PEER ADDRESS"]);
     for member in &document.members {
@@ -242,11 +177,11 @@ fn table(document: &Document) -> String {
             (None, false) => member.state.clone(),
         };
         table.row([
-            &member.node,
+            &member.node.to_string(),
             &state,
             if member.voter { "yes" } else { "no" },
-            member.behind.as_deref().unwrap_or("-"),
-            &member.silent_ms.as_ref().map_or("-".to_owned(), |silent| format!("{silent} ms")),
+            &text::or_dash(member.behind),
+            &text::or_dash(member.silent_ms.map(|silent| format!("{silent} ms"))),
             &member.client_address,
             &member.peer_address,
         ]);
@@ -263,27 +198,30 @@ fn table(document: &Document) -> String {
 
 #[cfg(test)]
 mod tests {
+    use quorate_cluster::membership::{Member, OpenInvitation};
+    use quorate_core::report::Text;
+
     use super::*;
-    use crate::output::golden::{compact, some};
+    use crate::output::golden::compact;
 
     #[test]
     fn documents_about_members_keep_their_fields_and_their_order() {
         let member = Member {
-            node: "4".into(),
+            node: Text(4),
             state: "joining".into(),
             voter: false,
             leader: false,
             client_address: "d:1".into(),
             peer_address: "d:2".into(),
             cosigner_vkey: "d+1+2".into(),
-            behind: some("7"),
-            silent_ms: some("12"),
+            behind: Some(Text(7)),
+            silent_ms: Some(Text(12)),
             removed_in_epoch: None,
         };
-        let invitation = Invitation { node: "5".into(), expires_at: "2026-11-24T00:00:00Z".into() };
-        let body = Document {
-            epoch: "2".into(),
-            leader: some("1"),
+        let invitation = OpenInvitation { node: Text(5), expires_at: "2026-11-24T00:00:00Z".into() };
+        let body = Roster {
+            epoch: Text(2),
+            leader: Some(Text(1)),
             change: String::new(),
             members: vec![member],
             invitations: vec![invitation],

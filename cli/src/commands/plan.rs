@@ -1,7 +1,6 @@
 //! `quorate plan`: the machines that a load needs.
 
-use quorate_admin::capacity::{Workload, plan};
-use serde::Serialize;
+use quorate_admin::capacity::{Plan, Workload, plan};
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
@@ -45,69 +44,31 @@ pub(crate) struct Args {
     nodes: u64,
 }
 
-/// The document `plan`.
-#[derive(Debug, Serialize, PartialEq, Eq)]
-struct Document {
-    nodes: String,
-    /// How many nodes may fail while the others go on.
-    may_fail: String,
-    entries: String,
-    keys: String,
-    /// Of each node, as all that follows.
-    state_bytes: String,
-    disk_bytes: String,
-    memory_bytes: String,
-    written_bytes_per_second: String,
-    /// What the leader sends to all others.
-    network_bytes_per_second: String,
-    /// Where the load is beyond what was measured.
-    warnings: Vec<String>,
-}
-
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    let plan = Document::of(args)
+    let Args { entries_per_second, value_bytes, key_bytes, days, keys, nodes } = *args;
+    let plan = plan(&Workload { entries_per_second, value_bytes, key_bytes, days, keys, nodes })
         .ok_or_else(|| CliError::usage("these numbers are too large to store", "give smaller ones"))?;
     global.output().result("plan", &plan, table)
 }
 
-impl Document {
-    fn of(args: &Args) -> Option<Self> {
-        let Args { entries_per_second, value_bytes, key_bytes, days, keys, nodes } = *args;
-        let plan = plan(&Workload { entries_per_second, value_bytes, key_bytes, days, keys, nodes })?;
-        Some(Self {
-            nodes: nodes.to_string(),
-            may_fail: plan.may_fail.to_string(),
-            entries: plan.entries.to_string(),
-            keys: plan.keys.to_string(),
-            state_bytes: plan.state_bytes.to_string(),
-            disk_bytes: plan.disk_bytes.to_string(),
-            memory_bytes: plan.memory_bytes.to_string(),
-            written_bytes_per_second: plan.written_bytes_per_second.to_string(),
-            network_bytes_per_second: plan.network_bytes_per_second.to_string(),
-            warnings: plan.warnings,
-        })
-    }
-}
-
-fn table(plan: &Document) -> String {
-    let number = |text: &str| text.parse::<u64>().unwrap_or(0);
-    let size = |text: &str| match number(text) {
-        bytes if bytes >= 10 * 1_024 * MIB => format!("{} GiB", bytes.div_ceil(1_024 * MIB)),
-        bytes => format!("{} MiB", bytes.div_ceil(MIB)),
+fn table(plan: &Plan) -> String {
+    let size = |bytes: u64| match bytes >= 10 * 1_024 * MIB {
+        true => format!("{} GiB", bytes.div_ceil(1_024 * MIB)),
+        false => format!("{} MiB", bytes.div_ceil(MIB)),
     };
-    let rate = |text: &str| format!("{} KiB/s", number(text).div_ceil(1_024));
+    let rate = |bytes: u64| format!("{} KiB/s", bytes.div_ceil(1_024));
     let mut table = Table::new(["WHAT", "EACH NODE"]);
     for (what, value) in [
         ("machines", format!("{}, of which {} may fail", plan.nodes, plan.may_fail)),
         ("entries at the end", format!("{} of {} keys", plan.entries, plan.keys)),
-        ("stored", size(&plan.state_bytes)),
+        ("stored", size(plan.state_bytes)),
         (
             "disk",
-            format!("{} (room for the log, and for a snapshot beside the state)", size(&plan.disk_bytes)),
+            format!("{} (room for the log, and for a snapshot beside the state)", size(plan.disk_bytes)),
         ),
-        ("written to disk", rate(&plan.written_bytes_per_second)),
-        ("memory", size(&plan.memory_bytes)),
-        ("network of the leader", rate(&plan.network_bytes_per_second)),
+        ("written to disk", rate(plan.written_bytes_per_second)),
+        ("memory", size(plan.memory_bytes)),
+        ("network of the leader", rate(plan.network_bytes_per_second)),
     ] {
         table.row([what, &value]);
     }
@@ -121,9 +82,15 @@ mod tests {
 
     #[test]
     fn the_table_shows_machines_and_memory() {
-        let args =
-            Args { entries_per_second: 10, value_bytes: 256, key_bytes: 32, days: 1, keys: None, nodes: 3 };
-        let plan = Document::of(&args).unwrap();
+        let load = Workload {
+            entries_per_second: 10,
+            value_bytes: 256,
+            key_bytes: 32,
+            days: 1,
+            keys: None,
+            nodes: 3,
+        };
+        let plan = plan(&load).unwrap();
         let text = table(&plan);
         assert!(text.contains("3, of which 1 may fail") && text.contains("memory"), "{text}");
     }

@@ -43,6 +43,11 @@ pub(crate) fn key_state<T>(read: &Read<T>) -> String {
     }
 }
 
+/// A cell of a table that may have no value.
+pub(crate) fn or_dash(value: Option<impl ToString>) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
+}
+
 /// As much of a value as fits into a table.
 pub(crate) fn value(bytes: &[u8]) -> String {
     shorten(&key(bytes), 60)

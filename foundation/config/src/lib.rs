@@ -2,7 +2,7 @@
 //!
 //! * [`NodeConfig`]: the configuration of one node
 //! * [`cluster`]: the cluster file, which is the same on every node; [`addresses`]: where nodes have moved since
-//! * [`provision`]: creates the keys, certificates and configuration of a new cluster
+//! * [`provision`]: creates the keys, certificates and configuration of a new cluster; [`layout`]: their paths
 //! * [`existing`]: checks whether such files were created earlier
 //! * [`invitation`]: what a new node needs to join
 //! * [`renew`], [`check`]: renew and check certificates
@@ -13,6 +13,7 @@ pub mod cluster;
 pub mod console;
 pub mod existing;
 pub mod invitation;
+pub mod layout;
 pub mod provision;
 pub mod renew;
 

@@ -11,13 +11,16 @@ use std::{
 };
 
 use quorate_base::files::{Draft, Readers};
+use quorate_base::time::rfc3339_secs;
 use quorate_core::position::{Micros, NodeId};
+use quorate_core::report::optional_text;
 use quorate_net::tls::{
     Authority, AuthorityError, Credentials, Issued, PeerIdentity, ServerTls, TlsError,
     files::{self, FileError},
     operator_of,
 };
 use rustls_pki_types::{CertificateDer, pem::PemObject};
+use serde::{Serialize, Serializer};
 
 use crate::{
     ConfigError, NodeConfig, Tls,
@@ -35,16 +38,27 @@ pub const PREVIOUS_CERTIFICATE: &str = "previous.crt";
 pub const PREVIOUS_KEY: &str = "previous.key";
 
 /// A certificate that was renewed, or did not need it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Renewed {
     /// `None` for an operator's.
+    #[serde(serialize_with = "optional_text")]
     pub node: Option<NodeId>,
     /// `server`, `peer` or `operator`.
     pub certificate: &'static str,
+    #[serde(serialize_with = "path")]
     pub file: PathBuf,
     pub renewed: bool,
     /// When it expires.
+    #[serde(serialize_with = "seconds")]
     pub ends: Option<Micros>,
+}
+
+fn path<S: Serializer>(path: &Path, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(&path.display())
+}
+
+fn seconds<S: Serializer>(time: &Option<Micros>, serializer: S) -> Result<S::Ok, S::Error> {
+    time.map(|time| rfc3339_secs(time.as_secs())).serialize(serializer)
 }
 
 /// Why a certificate was not renewed. Those renewed before it are complete.

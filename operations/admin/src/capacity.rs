@@ -4,6 +4,9 @@
 //! from one kind of machine are a start, not a promise. docs/operations/sizing.md explains them, and a test compares its tables
 //! with this module.
 
+use quorate_core::report::text;
+use serde::Serialize;
+
 const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
 const DAY_S: u64 = 24 * 60 * 60;
@@ -89,23 +92,34 @@ pub struct Workload {
 }
 
 /// The resources that each node needs at the end of the planned period.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Plan {
+    /// The size of the cluster.
+    #[serde(serialize_with = "text")]
+    pub nodes: u64,
     /// How many node failures the cluster tolerates.
+    #[serde(serialize_with = "text")]
     pub may_fail: u64,
     /// The number of entries.
+    #[serde(serialize_with = "text")]
     pub entries: u64,
     /// The number of distinct keys.
+    #[serde(serialize_with = "text")]
     pub keys: u64,
     /// The size of the stored state.
+    #[serde(serialize_with = "text")]
     pub state_bytes: u64,
     /// Disk space for the state, the Raft log and an incoming snapshot.
+    #[serde(serialize_with = "text")]
     pub disk_bytes: u64,
     /// Memory, including that of the operating system.
+    #[serde(serialize_with = "text")]
     pub memory_bytes: u64,
     /// Disk write throughput.
+    #[serde(serialize_with = "text")]
     pub written_bytes_per_second: u64,
     /// Traffic from the leader to all followers.
+    #[serde(serialize_with = "text")]
     pub network_bytes_per_second: u64,
     /// Advice for the administrator, for example if the workload exceeds what was measured.
     pub warnings: Vec<String>,
@@ -134,6 +148,7 @@ pub fn plan(load: &Workload) -> Option<Plan> {
     let written = (kept_per_second.checked_mul(WRITTEN_PER_KEPT_TENTHS)? / 10)
         .checked_add(blocks_per_second * WRITTEN_PER_BLOCK)?;
     Some(Plan {
+        nodes: load.nodes,
         may_fail: load.nodes.checked_sub(1)? / 2,
         entries,
         keys,

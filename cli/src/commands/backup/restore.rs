@@ -5,13 +5,14 @@ use std::path::{Path, PathBuf};
 use quorate_archive_s3::Location;
 use quorate_base::time::clock;
 use quorate_config::cluster::Cluster;
+use quorate_config::layout::RecoveryFiles;
 use quorate_core::system::lineage::Lineage;
 use quorate_node::setup::{ContinueError, restore};
 use serde::Serialize;
 
 use super::destination::discard_on_signal;
 use crate::args::{EmbeddedPolicyArgs, Global, IdentityArgs, NodesArgs};
-use crate::commands::init::{RecoveryFiles, next_steps};
+use crate::commands::init::next_steps;
 use crate::error::{CliError, Exit};
 use crate::output::text;
 

@@ -2,16 +2,15 @@
 //!
 //! It changes no mode of the terminal, so there is nothing to restore however it ends, and the last view stays to be read.
 
-use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 use std::time::Duration;
 
 use console::Term;
 use quorate_base::time::clock::{self, Stopwatch};
-use quorate_client::Status;
+use quorate_cluster::status::{Condition, Progress, Survey};
 use serde::Serialize;
 
-use super::{Judgement, Survey, all_notes, conclude, heading, judge, judgement, survey};
+use super::{Judgement, conclude, heading, judgement, survey};
 use crate::args::{DurationError, Global, parse_duration};
 use crate::error::{CliError, Exit};
 use crate::output::{Table, text, time};
@@ -70,22 +69,10 @@ fn parse_count(text: &str) -> Result<NonZeroU64, &'static str> {
 #[derive(Debug, Serialize)]
 struct Document<'a> {
     time: String,
-    status: &'a super::Document,
+    status: &'a Survey,
     /// In the order of `status.replicas`.
     progress: Vec<Progress>,
 }
-
-#[derive(Debug, Serialize)]
-struct Progress {
-    endpoint: String,
-    leaves_per_second: Option<String>,
-    blocks_per_second: Option<String>,
-    lag: Option<String>,
-    uncertified: Option<String>,
-}
-
-/// The answers for the view before, by endpoint.
-type Earlier = BTreeMap<String, Status>;
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     conclude(global, async |session| {
@@ -98,101 +85,62 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
 }
 
 async fn follow(global: &Global, session: &Session, args: &Args) -> Result<Option<Judgement>, CliError> {
-    let (mut earlier, mut views) = (Earlier::new(), 0);
+    let mut earlier = None;
+    let mut views = 0;
     loop {
         let watch = Stopwatch::start();
         let survey = survey(global, session).await?;
-        if views == 0 && survey.document.replicas.iter().all(|replica| replica.size.is_none()) {
-            refuse_unknown_ledger(session, &survey).await?;
+        // A mistyped name would show empty columns for ever. Only a cluster that serves can say that there is no such ledger.
+        if views == 0 && survey.leader.is_some() && survey.replicas.iter().all(|it| it.size.is_none()) {
+            session.client.ledger_info(&session.ledger_name).await?;
         }
-        let (exit, verdict) = judge(&survey.document, &survey.health);
+        let (condition, verdict) = survey.judge();
         let time = time::rfc3339_secs(clock::now().as_secs());
-        let document = Document { time, status: &survey.document, progress: progress(&survey, &earlier) };
+        let document =
+            Document { time, status: &survey, progress: Progress::since(earlier.as_ref(), &survey) };
         session.output.event("top", &document, |document| {
-            let view = view(document, &survey, &verdict);
+            let view = view(document, &verdict);
             match screen() {
                 Some(size) => redraw(&view, size),
                 None => format!("{view}\n"),
             }
         })?;
         views += 1;
-        if exit == Exit::Unverified || args.count.is_some_and(|count| count.get() == views) {
-            return Ok((exit != Exit::Done).then(|| judgement(global, &survey)));
+        if condition == Condition::Diverged || args.count.is_some_and(|count| count.get() == views) {
+            return Ok((condition != Condition::Healthy).then(|| judgement(global, &survey)));
         }
-        let nodes = survey.health.nodes.into_iter();
-        earlier = nodes.filter_map(|node| Some((node.endpoint, node.answer.ok()?))).collect();
+        earlier = Some(survey);
         tokio::time::sleep(args.interval.saturating_sub(watch.elapsed())).await;
     }
 }
 
-/// A mistyped name would show empty columns for ever. Only a cluster that serves can say that there is no such ledger.
-async fn refuse_unknown_ledger(session: &Session, survey: &Survey) -> Result<(), CliError> {
-    if survey.health.leader().is_some() {
-        session.client.ledger_info(&session.ledger_name).await?;
-    }
-    Ok(())
-}
-
-fn progress(survey: &Survey, earlier: &Earlier) -> Vec<Progress> {
-    let nodes = &survey.health.nodes;
-    // A node that is cut off does not know how far it is behind.
-    let committed = nodes.iter().filter_map(|node| Some(node.answer.as_ref().ok()?.committed_index)).max();
-    let sizes = |status: &Status| {
-        let ledger = status.ledgers.iter().find(|ledger| ledger.name == survey.document.ledger)?;
-        Some((ledger.size, ledger.certified_size))
-    };
-    let each = nodes.iter().map(|node| {
-        let now = node.answer.as_ref().ok();
-        let both = earlier.get(&node.endpoint).zip(now);
-        Progress {
-            endpoint: node.endpoint.clone(),
-            leaves_per_second: both.and_then(|both| rate(both, |status| Some(sizes(status)?.0))),
-            blocks_per_second: both.and_then(|both| rate(both, |status| Some(status.applied_index))),
-            lag: now.zip(committed).map(|(now, all)| all.saturating_sub(now.applied_index).to_string()),
-            uncertified: now
-                .and_then(sizes)
-                .map(|(size, certified)| size.saturating_sub(certified).to_string()),
-        }
-    });
-    each.collect()
-}
-
-/// Growth per second, rounded up so that 0 means none. It goes by the node's clock, because a view may have waited for another
-/// node. `None` if the count or the clock went back, as after a restart.
-fn rate((before, now): (&Status, &Status), count: impl Fn(&Status) -> Option<u64>) -> Option<String> {
-    let micros = now.time.checked_sub(before.time).filter(|micros| *micros > 0)?;
-    let grown = count(now)?.checked_sub(count(before)?)?;
-    Some(grown.saturating_mul(1_000_000).div_ceil(micros).to_string())
-}
-
-fn view(document: &Document<'_>, survey: &Survey, verdict: &str) -> String {
+fn view(Document { time, status, progress }: &Document<'_>, verdict: &str) -> String {
     let mut table = Table::new([
         "NODE", "ROLE", "TERM", "SIZE", "LEAVES/S", "BLOCKS/S", "LAG", "UNCERT", "MEMORY", "ROOT",
     ]);
-    let replicas = document.status.replicas.iter().zip(&survey.health.nodes);
-    for ((replica, node), progress) in replicas.zip(&document.progress) {
-        let id = node.node.map(|id| id.to_string());
-        let memory = node.answer.as_ref().ok().map(|status| format!("{}M", status.memory_bytes >> 20));
+    for ((replica, node), progress) in status.replicas.iter().zip(&status.health.nodes).zip(progress) {
         let root = replica.proven_log_root.as_ref().and_then(|root| root.get(..8));
-        let cells = [
-            id.as_deref(),
-            Some(replica.shown_role()),
-            replica.term.as_deref(),
-            replica.size.as_deref(),
-            progress.leaves_per_second.as_deref(),
-            progress.blocks_per_second.as_deref(),
-            progress.lag.as_deref(),
-            progress.uncertified.as_deref(),
-            memory.as_deref(),
-            root.or(replica.history),
-        ];
-        table.row(cells.map(|cell| cell.unwrap_or("-")));
+        table.row([
+            &text::or_dash(node.node),
+            replica.shown_role(),
+            &text::or_dash(replica.term),
+            &text::or_dash(replica.size),
+            &text::or_dash(progress.leaves_per_second),
+            &text::or_dash(progress.blocks_per_second),
+            &text::or_dash(progress.lag),
+            &text::or_dash(progress.uncertified),
+            &text::or_dash(replica.memory_bytes.map(|bytes| format!("{}M", bytes.0 >> 20))),
+            root.or(replica.history).unwrap_or("-"),
+        ]);
     }
     let uncompared =
-        survey.uncompared.as_ref().map(|why| format!("{}\n", text::line(why))).unwrap_or_default();
-    let (heading, notes) = (heading(document.status), all_notes(document.status));
-    let changing = super::changing(&survey.health);
-    format!("{}  {heading}\n{verdict}\n\n{table}\n{uncompared}{changing}{notes}", document.time)
+        status.uncompared.as_ref().map(|why| format!("{}\n", text::line(why))).unwrap_or_default();
+    format!(
+        "{time}  {}\n{verdict}\n\n{table}\n{uncompared}{}{}",
+        heading(status),
+        status.changing(),
+        status.notes()
+    )
 }
 
 /// Rows and columns of the terminal, if the output goes to one that can move its cursor.
@@ -227,16 +175,6 @@ fn wrap(mut rest: &str, columns: usize) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_rate_goes_by_the_clock_of_the_node_and_is_unknown_after_a_step_back() {
-        let at = |time, applied_index| Status { time, applied_index, ..Status::default() };
-        let until = |now| rate((&at(1_000_000, 100), &now), |status| Some(status.applied_index));
-        assert_eq!(until(at(1_500_000, 150)).unwrap(), "100");
-        assert_eq!(until(at(9_000_000, 101)).unwrap(), "1");
-        assert_eq!(until(at(9_000_000, 100)).unwrap(), "0");
-        assert_eq!([at(2_000_000, 99), at(1_000_000, 101), at(0, 101)].map(until), [None, None, None]);
-    }
 
     #[test]
     fn a_view_never_scrolls_the_screen() {

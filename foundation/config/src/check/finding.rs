@@ -2,8 +2,12 @@
 
 use std::fmt::Display;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+use serde::{Serialize, Serializer};
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Verdict {
+    #[default]
     Ok,
     Warn,
     Fail,
@@ -21,7 +25,7 @@ impl Verdict {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Finding {
     /// Name of the check.
     pub check: &'static str,
@@ -30,7 +34,12 @@ pub struct Finding {
     pub verdict: Verdict,
     pub found: String,
     /// What to do next; empty if the verdict is [`Verdict::Ok`].
+    #[serde(serialize_with = "null_if_empty")]
     pub next: String,
+}
+
+fn null_if_empty<S: Serializer>(text: &str, serializer: S) -> Result<S::Ok, S::Error> {
+    Some(text).filter(|text| !text.is_empty()).serialize(serializer)
 }
 
 impl Finding {

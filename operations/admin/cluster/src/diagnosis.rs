@@ -3,15 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use quorate_base::time::clock;
 use quorate_client::{
     Client, ClusterHealth, Comparison, Error, Member, NodeHealth, NodeId, NodeState, Status,
 };
 pub use quorate_config::check::{Finding, Verdict};
 use quorate_config::provision::DEVELOPMENT_NAME;
-use quorate_runtime::clock::Clock;
+use quorate_config::{NodeConfig, cluster::Cluster};
+use quorate_core::name::LedgerName;
+use serde::Serialize;
 use tokio::net::TcpStream;
 
-use crate::{expiry, signing_times};
+use crate::node_client::{client_of_node, log_key_of_node};
+use crate::{contents, expiry, signing_times};
 
 const SECOND_US: u64 = 1_000_000;
 const DAY_US: u64 = 24 * 60 * 60 * SECOND_US;
@@ -28,49 +32,84 @@ const HARDENING_TIMEOUT: Duration = Duration::from_secs(3);
 
 const NODE_DOWN: &str = "docs/operations/runbook/node-down.md";
 
-/// The node on this machine.
-#[derive(Debug)]
-pub struct OwnNode {
-    pub id: NodeId,
-    /// Peer addresses of the others in its cluster file, for when no node says which they are now.
-    pub peers: BTreeMap<NodeId, String>,
-    /// How long a peer port may take to answer.
-    pub limit: Duration,
-}
-
-/// The result of [`examine`].
-#[derive(Debug)]
+/// The document `doctor`. A check that cannot be made is a finding too.
+#[derive(Debug, Default, Serialize)]
 pub struct Diagnosis {
+    /// The worst of all.
+    pub verdict: Verdict,
     pub findings: Vec<Finding>,
     /// Whether the replicas contradict each other.
+    #[serde(skip)]
     pub roots_differ: bool,
 }
 
-/// Checks every replica and the quorum, and compares the replicas' checkpoints of `ledger`. With `own`, it also checks that this
-/// machine reaches the peer ports. It never fails: a check that cannot be made is a finding too.
-pub async fn examine(client: &Client, ledger: &str, own: Option<OwnNode>) -> Diagnosis {
-    let clock = Clock::system();
-    let before = clock.now().get();
-    let health = client.health().await;
-    let asked = (before, clock.now().get());
-    let mut findings = match own {
-        Some(own) => peer_ports(&health.members, own).await,
-        None => Vec::new(),
-    };
-    findings.extend(health.nodes.iter().flat_map(|node| replica(node, &health, asked)));
-    findings.push(quorum(&health));
-    findings.push(versions(&health));
-    findings.extend(access(&health));
-    findings.extend(expiry::of_connection(client));
-    let selected = client.ledger(ledger);
-    let future_dated = signing_times::examine(client, &health, ledger, clock.now().get());
-    let (compared, future_dated, hardened) =
-        futures::future::join3(selected.compare_replicas(), future_dated, hardening(client)).await;
-    findings.extend(hardened);
-    findings.extend(future_dated);
-    let (finding, differ) = agreement(ledger, compared);
-    findings.push(finding);
-    Diagnosis { findings, roots_differ: differ }
+impl Diagnosis {
+    pub fn add(&mut self, findings: impl IntoIterator<Item = Finding>) {
+        for finding in findings {
+            self.verdict = self.verdict.max(finding.verdict);
+            self.findings.push(finding);
+        }
+    }
+
+    /// Checks the cluster as a client sees it, and then what its ledgers hold, beginning with `ledger`.
+    pub async fn examine(&mut self, client: &Client, ledger: &str) {
+        self.examine_replicas(client, ledger, None).await;
+        // Reads from a failing cluster would only delay the report.
+        if self.verdict != Verdict::Fail {
+            self.add(contents::restore(client).await);
+            self.add(expiry::examine(client).await);
+            self.add(contents::ledgers(client, ledger).await);
+        }
+    }
+
+    /// Checks the cluster from the machine of one of its nodes, which must also reach the peer ports of the others.
+    pub async fn examine_from_node(&mut self, config: &NodeConfig, cluster: &Cluster, timeout: Duration) {
+        // In `_system`, the client finds the nodes that took the founders' places.
+        let ledger = LedgerName::system();
+        let log_key = log_key_of_node(config, cluster, &ledger);
+        match log_key.and_then(|key| client_of_node(config, cluster, &ledger, &key, timeout)) {
+            Ok(client) => {
+                let own = OwnNode { id: NodeId::new(config.node.id), peers: cluster.peers(), limit: timeout };
+                self.examine_replicas(&client, "default", Some(own)).await;
+            }
+            Err(error) => {
+                let next = "fix what is reported above, then run this again";
+                self.add([Finding::fail("cluster", cluster.origin.as_str(), error, next)]);
+            }
+        }
+    }
+
+    /// Checks every replica and the quorum, and compares the replicas' checkpoints of `ledger`.
+    async fn examine_replicas(&mut self, client: &Client, ledger: &str, own: Option<OwnNode>) {
+        let before = clock::now().get();
+        let health = client.health().await;
+        let asked = (before, clock::now().get());
+        if let Some(own) = own {
+            self.add(peer_ports(&health.members, own).await);
+        }
+        self.add(health.nodes.iter().flat_map(|node| replica(node, &health, asked)));
+        self.add([quorum(&health), versions(&health)]);
+        self.add(access(&health));
+        self.add(expiry::of_connection(client));
+        let selected = client.ledger(ledger);
+        let future_dated = signing_times::examine(client, &health, ledger, clock::now().get());
+        let (compared, future_dated, hardened) =
+            futures::future::join3(selected.compare_replicas(), future_dated, hardening(client)).await;
+        self.add(hardened);
+        self.add(future_dated);
+        let (finding, differ) = agreement(ledger, compared);
+        self.add([finding]);
+        self.roots_differ |= differ;
+    }
+}
+
+/// The node on this machine.
+struct OwnNode {
+    id: NodeId,
+    /// Peer addresses of the others in its cluster file, for when no node says which they are now.
+    peers: BTreeMap<NodeId, String>,
+    /// How long a peer port may take to answer.
+    limit: Duration,
 }
 
 /// Whether the peer ports of the other nodes accept connections from here.
@@ -211,7 +250,7 @@ pub fn page_about(status: &Status) -> &'static str {
         stuck if stuck.contains(STUCK) => "docs/operations/runbook/follower-stuck.md",
         disk if disk.starts_with("read-only: ") => "docs/operations/runbook/disk-full.md",
         signer if signer.contains("it does not cosign: ") => "docs/operations/signer.md",
-        clock if clock.contains("its clock is ") => "docs/operations/runbook/clock-wrong.md",
+        wrong if wrong.contains("its clock is ") => "docs/operations/runbook/clock-wrong.md",
         _ => "docs/operations/runbook/slow-disk.md",
     }
 }

@@ -1,5 +1,6 @@
 //! Checks for credentials that are [due](quorate_base::time::expiry) for replacement.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
@@ -10,6 +11,7 @@ use quorate_config::check::Finding;
 use quorate_core::name::LedgerName;
 use quorate_core::system::access::credential_key;
 use quorate_net::tls::first_to_expire;
+use quorate_sigstore::Signers;
 use tokio::time::{Instant, timeout_at};
 
 const KEYS: &str = "key expiry";
@@ -30,7 +32,7 @@ pub(crate) fn of_connection(client: &Client) -> Vec<Finding> {
 }
 
 /// Checks the registered keys and the CAs of the issuers. Only administrators may list them, and others get no finding.
-pub async fn examine(client: &Client) -> Vec<Finding> {
+pub(crate) async fn examine(client: &Client) -> Vec<Finding> {
     let deadline = Instant::now() + TIMEOUT;
     let not_checked = |why: String| vec![Finding::warn(KEYS, "the cluster", why, "run this again")];
     let access = match timeout_at(deadline, client.list_access()).await {
@@ -103,4 +105,20 @@ fn issuers(access: &Access, now: Micros) -> Vec<Finding> {
         }
     }
     findings
+}
+
+/// The Sigstore signers whose CA is due for replacement, each with the expiry time.
+///
+/// Only the rule of a signer that is valid longest counts, and only until it expires, because rules stay registered to verify
+/// earlier signatures.
+pub fn expiring_signers(signers: &Signers, now: Micros) -> Vec<(&str, Micros)> {
+    let mut longest = BTreeMap::<&str, Validity>::new();
+    for (name, rule) in signers.registrations() {
+        let Some(validity) = first_to_expire(&rule.authorities()) else { continue };
+        if longest.get(name).is_none_or(|known| known.until < validity.until) {
+            longest.insert(name, validity);
+        }
+    }
+    longest.retain(|_, validity| validity.is_due(now) && now < validity.until);
+    longest.into_iter().map(|(name, validity)| (name, validity.until)).collect()
 }

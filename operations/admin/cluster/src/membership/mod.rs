@@ -6,6 +6,8 @@
 mod cluster_file;
 mod goal;
 mod invite;
+mod roster;
 
 pub use goal::{Goal, WaitError, wait_for};
 pub use invite::{InviteError, Invited, invite, reserve};
+pub use roster::{Member, OpenInvitation, Roster};

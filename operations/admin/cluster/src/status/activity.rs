@@ -1,58 +1,58 @@
 //! What a replica does beside serving: snapshots, scrubbing, certificates, witnesses.
 
+use quorate_base::time::rfc3339;
 use quorate_client::{Micros, SnapshotTransfer, Status, WitnessStatus};
+use quorate_core::report::Text;
 use serde::Serialize;
-
-use crate::output::time;
 
 /// Certificates that expire within this many seconds are shown.
 const EXPIRES_SOON_S: u64 = 30 * 24 * 60 * 60;
 
 /// The field `upkeep` of a replica.
 #[derive(Debug, Clone, Default, Serialize)]
-pub(super) struct Activity {
-    transfers: Vec<Transfer>,
+pub struct Activity {
+    pub transfers: Vec<Transfer>,
     /// When everything it stores was last read again and found intact; `null` if unknown.
-    scrubbed: Option<String>,
-    scrubbing: bool,
+    pub scrubbed: Option<String>,
+    pub scrubbing: bool,
     /// How many erased values its disks may still hold; `null` if its release destroys none.
-    erased_values: Option<String>,
+    pub erased_values: Option<Text<u64>>,
     /// What their removal waits for; `null` if none are left.
-    erasing: Option<String>,
-    server_certificate_ends: Option<String>,
-    peer_certificate_ends: Option<String>,
+    pub erasing: Option<String>,
+    pub server_certificate_ends: Option<String>,
+    pub peer_certificate_ends: Option<String>,
     /// Whether one of them expires within 30 days, or has expired.
-    certificate_ends_soon: bool,
-    disk_free_bytes: String,
+    pub certificate_ends_soon: bool,
+    pub disk_free_bytes: Text<u64>,
     /// The outside witnesses that it submits to, for the ledger that is shown.
-    witnesses: Vec<Witness>,
+    pub witnesses: Vec<Witness>,
 }
 
 /// A snapshot being sent or received.
 #[derive(Debug, Clone, Default, Serialize)]
-struct Transfer {
+pub struct Transfer {
     /// `sent` or `received`.
-    direction: String,
-    peer: String,
-    done_bytes: String,
-    total_bytes: String,
-    checking: bool,
+    pub direction: String,
+    pub peer: Text<u64>,
+    pub done_bytes: Text<u64>,
+    pub total_bytes: Text<u64>,
+    pub checking: bool,
 }
 
 /// What an outside witness has cosigned, as reported by a replica that submits to it.
 #[derive(Debug, Clone, Default, Serialize)]
-struct Witness {
-    name: String,
-    ledger: String,
-    size: String,
+pub struct Witness {
+    pub name: String,
+    pub ledger: String,
+    pub size: Text<u64>,
     /// How many leaves that is behind the newest checkpoint that this replica has certified.
-    behind: String,
+    pub behind: Text<u64>,
     /// When it last cosigned.
-    cosigned: Option<String>,
-    submitted: String,
-    accepted: String,
+    pub cosigned: Option<String>,
+    pub submitted: Text<u64>,
+    pub accepted: Text<u64>,
     /// Why it did not cosign the last checkpoint that it was sent.
-    problem: Option<String>,
+    pub problem: Option<String>,
 }
 
 impl Activity {
@@ -67,12 +67,12 @@ impl Activity {
             transfers: status.transfers.iter().map(Transfer::of).collect(),
             scrubbed: date(status.scrubbed_at),
             scrubbing: status.scrubbing,
-            erased_values: erasure.map(|erasure| erasure.values.to_string()),
+            erased_values: erasure.map(|erasure| Text(erasure.values)),
             erasing: erasure.map(|erasure| erasure.waits_for.clone()).filter(|what| !what.is_empty()),
             server_certificate_ends: date(status.server_certificate_ends_at),
             peer_certificate_ends: date(status.peer_certificate_ends_at),
             certificate_ends_soon: ends.into_iter().any(|ends| ends > 0 && ends < soon),
-            disk_free_bytes: status.disk_free_bytes.to_string(),
+            disk_free_bytes: Text(status.disk_free_bytes),
             witnesses: witnesses.map(|witness| Witness::of(witness, certified)).collect(),
         }
     }
@@ -84,7 +84,7 @@ impl Activity {
             lines.push("is scrubbing: it is re-reading all of its stored data".to_owned());
         }
         if let (Some(values), Some(waits_for)) = (&self.erased_values, &self.erasing) {
-            let values = if values == "0" { "" } else { &format!("{values} ") };
+            let values = if values.0 == 0 { "" } else { &format!("{values} ") };
             lines.push(format!("may still hold {values}erased values: their removal waits for {waits_for}"));
         }
         if self.certificate_ends_soon {
@@ -99,7 +99,7 @@ impl Activity {
 
 /// 0 means that it is unknown.
 fn date(micros: u64) -> Option<String> {
-    (micros > 0).then(|| time::rfc3339(Micros::new(micros)))
+    (micros > 0).then(|| rfc3339(Micros::new(micros)))
 }
 
 impl Witness {
@@ -107,11 +107,11 @@ impl Witness {
         Self {
             name: witness.name.clone(),
             ledger: witness.ledger.clone(),
-            size: witness.size.to_string(),
-            behind: certified.saturating_sub(witness.size).to_string(),
+            size: Text(witness.size),
+            behind: Text(certified.saturating_sub(witness.size)),
             cosigned: date(witness.time_s.saturating_mul(1_000_000)),
-            submitted: witness.submitted.to_string(),
-            accepted: witness.accepted.to_string(),
+            submitted: Text(witness.submitted),
+            accepted: Text(witness.accepted),
             problem: Some(witness.problem.clone()).filter(|problem| !problem.is_empty()),
         }
     }
@@ -119,11 +119,11 @@ impl Witness {
     fn line(&self) -> String {
         let Self { name, size, behind, problem, cosigned, .. } = self;
         let when = cosigned.as_ref().map_or_else(String::new, |when| format!(", {when}"));
-        match (problem, size.as_str()) {
+        match (problem, size.0) {
             (Some(problem), _) => {
                 format!("witness {name} is at size {size}, {behind} behind{when}: {problem}")
             }
-            (None, "0") => format!("witness {name} has not cosigned yet"),
+            (None, 0) => format!("witness {name} has not cosigned yet"),
             (None, _) => format!("witness {name} cosigned size {size}, {behind} behind{when}"),
         }
     }
@@ -133,16 +133,15 @@ impl Transfer {
     fn of(transfer: &SnapshotTransfer) -> Self {
         Self {
             direction: transfer.direction.clone(),
-            peer: transfer.peer.to_string(),
-            done_bytes: transfer.done_bytes.to_string(),
-            total_bytes: transfer.total_bytes.to_string(),
+            peer: Text(transfer.peer),
+            done_bytes: Text(transfer.done_bytes),
+            total_bytes: Text(transfer.total_bytes),
             checking: transfer.checking,
         }
     }
 
     fn line(&self) -> String {
-        let number = |text: &str| text.parse::<u64>().unwrap_or(0);
-        let (done, total) = (number(&self.done_bytes), number(&self.total_bytes));
+        let (done, total) = (self.done_bytes.0, self.total_bytes.0);
         let percent = done.saturating_mul(100).checked_div(total).unwrap_or(100);
         let what = if self.direction == "sent" { "sends a snapshot to" } else { "receives a snapshot from" };
         let checking = if self.checking { ", checking it" } else { "" };

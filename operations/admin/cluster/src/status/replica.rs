@@ -3,73 +3,74 @@
 use quorate_client::{
     ClusterHealth, Comparison, Error, NodeHealth, NodeState, ReplicaCheckpoint, Standing, Status,
 };
+use quorate_core::report::Text;
 use serde::Serialize;
 
 use super::activity::Activity;
 
 /// A replica in the document `status`. All fields but `endpoint`, `error` and `state` are `null` if it did not answer.
 #[derive(Debug, Clone, Default, Serialize)]
-pub(super) struct Replica {
-    pub(super) endpoint: String,
+pub struct Replica {
+    pub endpoint: String,
     /// Why it did not answer.
-    pub(super) error: Option<String>,
-    pub(super) node: Option<String>,
-    pub(super) version: Option<String>,
+    pub error: Option<String>,
+    pub node: Option<Text<u64>>,
+    pub version: Option<String>,
     /// The commit that its binary was built from, if it reports one.
-    pub(super) commit: Option<String>,
+    pub commit: Option<String>,
     /// Versions of the protocol between nodes that it speaks: `1`, or `1-3`.
-    pub(super) wire: Option<String>,
-    pub(super) role: Option<String>,
-    pub(super) leader: Option<String>,
-    pub(super) term: Option<String>,
+    pub wire: Option<String>,
+    pub role: Option<String>,
+    pub leader: Option<Text<u64>>,
+    pub term: Option<Text<u64>>,
     /// Raft entries that are committed and not applied here.
-    pub(super) lag: Option<String>,
-    pub(super) size: Option<String>,
-    pub(super) certified_size: Option<String>,
-    pub(super) log_root: Option<String>,
-    pub(super) state_root: Option<String>,
-    pub(super) memory_bytes: Option<String>,
-    pub(super) written_bytes: Option<String>,
+    pub lag: Option<Text<u64>>,
+    pub size: Option<Text<u64>>,
+    pub certified_size: Option<Text<u64>>,
+    pub log_root: Option<String>,
+    pub state_root: Option<String>,
+    pub memory_bytes: Option<Text<u64>>,
+    pub written_bytes: Option<Text<u64>>,
     /// Why it has stopped.
-    pub(super) fault: Option<String>,
+    pub fault: Option<String>,
     /// What it does not do at present, although it serves.
-    pub(super) limitation: Option<String>,
-    pub(super) refused_peers: Vec<RefusedPeer>,
+    pub limitation: Option<String>,
+    pub refused_peers: Vec<RefusedPeer>,
     /// Evidence against other nodes that it keeps.
-    pub(super) kept_evidence: Option<KeptEvidence>,
+    pub kept_evidence: Option<KeptEvidence>,
     /// The nodes that it has convicted and that have not been removed.
-    pub(super) convicted: Vec<String>,
-    pub(super) upkeep: Option<Activity>,
+    pub convicted: Vec<Text<u64>>,
+    pub upkeep: Option<Activity>,
     /// The log root at the size at which all are compared, proven by a certified checkpoint from this replica.
-    pub(super) proven_log_root: Option<String>,
+    pub proven_log_root: Option<String>,
     /// Whether the replica's own signature is on that checkpoint.
-    pub(super) signed_by_itself: Option<bool>,
+    pub signed_by_itself: Option<bool>,
     /// Why its checkpoint is not believed.
-    pub(super) distrust: Option<String>,
+    pub distrust: Option<String>,
     /// How its history compares to the others: `agrees`, `behind`, `silent` or `different`.
-    pub(super) history: Option<&'static str>,
+    pub history: Option<&'static str>,
     /// Whether it reports that the ledger is frozen.
-    pub(super) frozen: Option<bool>,
+    pub frozen: Option<bool>,
     /// Whether it reports that the ledger was dropped.
-    pub(super) dropped: Option<bool>,
+    pub dropped: Option<bool>,
     /// What the node is to the cluster: `member`, `joining`, `leaving`, `removed` or `other_cluster`; `null` if no node
     /// of the cluster is known at this endpoint.
-    pub(super) state: Option<&'static str>,
+    pub state: Option<&'static str>,
 }
 
 /// A node that the replica does not talk to.
 #[derive(Debug, Clone, Default, Serialize)]
-pub(super) struct RefusedPeer {
-    pub(super) node: String,
-    pub(super) why: String,
+pub struct RefusedPeer {
+    pub node: Text<u64>,
+    pub why: String,
 }
 
 #[derive(Debug, Clone, Default, Serialize)]
-pub(super) struct KeptEvidence {
+pub struct KeptEvidence {
     /// How many files.
-    pub(super) files: String,
+    pub files: Text<u64>,
     /// On the replica's machine.
-    pub(super) directory: String,
+    pub directory: String,
 }
 
 impl Replica {
@@ -79,7 +80,7 @@ impl Replica {
         if let Ok(status) = &node.answer
             && status.fault.is_empty()
         {
-            replica.lag = Some(health.lag(status).to_string());
+            replica.lag = Some(Text(health.lag(status)));
             if health.is_cut_off(status) {
                 replica
                     .limitation
@@ -101,55 +102,81 @@ impl Replica {
             Err(error) => return Self { endpoint, state, error: Some(error.to_string()), ..Self::default() },
         };
         let on_it = status.ledgers.iter().find(|one| one.name == ledger);
-        let leader = Some(status.leader).filter(|leader| *leader != 0);
         let some = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
         let refused = status.refused_peers.iter();
         Self {
             endpoint,
             state,
             error: None,
-            node: Some(status.node_id.to_string()),
+            node: Some(Text(status.node_id)),
             version: Some(status.version.clone()),
             commit: some(&status.commit),
             wire: Some(wire(status)),
             role: Some(status.role.clone()),
-            leader: leader.map(|leader| leader.to_string()),
-            term: Some(status.term.to_string()),
-            lag: Some(status.committed_index.saturating_sub(status.applied_index).to_string()),
-            size: on_it.map(|one| one.size.to_string()),
-            certified_size: on_it.map(|one| one.certified_size.to_string()),
+            leader: (status.leader != 0).then_some(Text(status.leader)),
+            term: Some(Text(status.term)),
+            lag: Some(Text(status.committed_index.saturating_sub(status.applied_index))),
+            size: on_it.map(|one| Text(one.size)),
+            certified_size: on_it.map(|one| Text(one.certified_size)),
             log_root: on_it.map(|one| hex::encode(&one.log_root)),
             state_root: on_it.map(|one| hex::encode(&one.state_root)),
             frozen: on_it.map(|one| one.frozen),
             dropped: on_it.map(|one| one.dropped),
-            memory_bytes: Some(status.memory_bytes.to_string()),
-            written_bytes: Some(status.written_bytes.to_string()),
+            memory_bytes: Some(Text(status.memory_bytes)),
+            written_bytes: Some(Text(status.written_bytes)),
             fault: some(&status.fault),
             limitation: some(&status.limitation),
             refused_peers: refused
-                .map(|peer| RefusedPeer { node: peer.node_id.to_string(), why: peer.why.clone() })
+                .map(|peer| RefusedPeer { node: Text(peer.node_id), why: peer.why.clone() })
                 .collect(),
             kept_evidence: (status.evidence_files > 0).then(|| KeptEvidence {
-                files: status.evidence_files.to_string(),
+                files: Text(status.evidence_files),
                 directory: status.evidence_dir.clone(),
             }),
-            convicted: status.convicted_nodes.iter().map(ToString::to_string).collect(),
+            convicted: status.convicted_nodes.iter().copied().map(Text).collect(),
             upkeep: Some(Activity::of(status, ledger)),
             ..Self::default()
         }
     }
 
-    pub(super) fn is_removed(&self) -> bool {
+    fn is_removed(&self) -> bool {
         self.state == Some(NodeState::Removed.name())
     }
 
     /// Its role, or why it has none, for a table.
-    pub(super) fn shown_role(&self) -> &str {
+    pub fn shown_role(&self) -> &str {
         match &self.error {
             Some(_) if self.is_removed() => "removed",
             Some(_) => "no answer",
             None => self.role.as_deref().unwrap_or("-"),
         }
+    }
+
+    /// What an operator should know about it, besides its columns.
+    pub(super) fn notes(&self) -> Vec<String> {
+        if self.is_removed() && self.error.is_some() {
+            return vec!["the node there was removed from the cluster: nothing is expected of it".to_owned()];
+        }
+        let mut notes: Vec<String> = self.kept_evidence.iter().map(KeptEvidence::advice).collect();
+        notes.extend(self.convicted.iter().map(|node| {
+        format!(
+            "has convicted node {node}, which must be replaced (docs/operations/runbook/convicted-node.md)"
+        )
+    }));
+        notes.extend(self.upkeep.iter().flat_map(Activity::lines));
+        notes.extend(self.refused_peers.iter().map(|peer| format!("does not talk to {}", peer.why)));
+        for (what, why) in [
+            ("no answer", &self.error),
+            ("stopped", &self.fault),
+            ("limited", &self.limitation),
+            ("not believed", &self.distrust),
+        ] {
+            if let Some(why) = why {
+                let why = why.strip_prefix(&format!("{}: ", self.endpoint)).unwrap_or(why);
+                notes.push(format!("{what}: {why}"));
+            }
+        }
+        notes
     }
 
     /// Adds what the replica's checkpoint proves.
@@ -182,7 +209,7 @@ impl Replica {
 
 impl KeptEvidence {
     /// What to do about it.
-    pub(super) fn advice(&self) -> String {
+    fn advice(&self) -> String {
         let Self { files, directory } = self;
         format!(
             "keeps evidence that a node lied ({files} in {directory} on its machine): copy it away, and `quorate evidence verify \
@@ -209,6 +236,12 @@ mod tests {
         let speaks =
             |oldest_wire, newest_wire| wire(&Status { oldest_wire, newest_wire, ..Status::default() });
         assert_eq!((speaks(0, 0), speaks(2, 2), speaks(1, 3)), ("1".into(), "2".into(), "1-3".into()));
+    }
+
+    #[test]
+    fn a_removed_node_is_no_trouble() {
+        let removed = Replica { state: Some("removed"), error: Some("refused".into()), ..Replica::default() };
+        assert!(removed.notes()[0].contains("nothing is expected of it"));
     }
 
     #[test]
