@@ -5,6 +5,7 @@ use std::path::Path;
 
 use quorate_client::ClientBuilder;
 use quorate_client::files::{create_directory, write_secret};
+use quorate_dev::SIGSTORE;
 use quorate_gateway::{Config, Gateway, Limits, LogConfig};
 use quorate_sigstore::{Log, SecretKey, Setup};
 use serde::Serialize;
@@ -12,10 +13,6 @@ use serde::Serialize;
 use crate::commands::gateway::log_config;
 use crate::error::CliError;
 use crate::output::text;
-
-/// The directory of the Sigstore log's files.
-/// `--fresh` deletes it, so its name differs from the one that the manual uses for a real log.
-pub(super) const SIGSTORE: &str = "dev-log";
 
 #[derive(Debug, Serialize)]
 pub(super) struct DevGateway {

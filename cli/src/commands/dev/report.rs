@@ -3,12 +3,11 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use quorate_config::provision::OPERATOR;
+use quorate_config::layout::OperatorFiles;
+use quorate_dev::{DevNode, Ended, Next, Written};
 use serde::Serialize;
 
 use super::gateway::DevGateway;
-use super::node::DevNode;
-use super::supervisor::{Ended, Next};
 use crate::output::text;
 
 /// The document `dev`.
@@ -21,12 +20,9 @@ pub(super) struct Document {
     #[serde(skip)]
     about_context: String,
     pub(super) endpoints: Vec<String>,
-    pub(super) policies: Vec<String>,
-    pub(super) cacert: String,
-    /// The certificate of an operator.
-    pub(super) cert: String,
-    pub(super) cert_key: String,
-    pub(super) trust_dir: String,
+    #[serde(flatten)]
+    pub(super) operator: OperatorFiles,
+    trust_dir: String,
     nodes: Vec<Node>,
     /// To be pasted into any other terminal.
     first_command: String,
@@ -34,14 +30,6 @@ pub(super) struct Document {
     pub(super) console: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) gateway: Option<DevGateway>,
-}
-
-/// A context that was written for the cluster.
-#[derive(Debug)]
-pub(super) struct Written {
-    pub(super) name: String,
-    /// The context that is still the default.
-    pub(super) other_default: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -60,23 +48,16 @@ struct Node {
 impl Document {
     pub(super) fn new<'a>(
         dir: &Path,
-        context: &str,
         program: &str,
         nodes: impl Iterator<Item = (&'a DevNode, u32)>,
     ) -> Self {
-        let client = dir.join("client");
         let nodes: Vec<Node> = nodes.map(|(node, pid)| describe(node, pid, program)).collect();
         Self {
             dir: dir.display().to_string(),
-            context: Some(context.to_owned()),
-            about_context: format!("{context}, now the default"),
+            context: None,
+            about_context: "none: neither HOME nor QUORATE_CONFIG is set".to_owned(),
             endpoints: nodes.iter().map(|node| node.endpoint.clone()).collect(),
-            policies: ["default", "_system"]
-                .map(|l| client.join(format!("{l}.policy")).display().to_string())
-                .to_vec(),
-            cacert: client.join("authority.crt").display().to_string(),
-            cert: dir.join(OPERATOR).join("operator.crt").display().to_string(),
-            cert_key: dir.join(OPERATOR).join("operator.key").display().to_string(),
+            operator: OperatorFiles::of(dir),
             trust_dir: dir.join("trust").display().to_string(),
             nodes,
             first_command: format!("{program} put greeting hello && {program} get greeting"),
@@ -101,19 +82,17 @@ impl Document {
                 self.context = Some(name);
             }
             None => {
-                let (endpoints, policies) = (self.endpoints.join(","), self.policies.join(","));
+                let (endpoints, policies) = (self.endpoints.join(","), self.operator.policies.join(","));
                 let variables = [
                     ("ENDPOINTS", &endpoints),
                     ("POLICY", &policies),
-                    ("CACERT", &self.cacert),
+                    ("CACERT", &self.operator.cacert),
                     ("TRUST_DIR", &self.trust_dir),
                 ];
                 let set = variables
                     .map(|(name, value)| format!("QUORATE_{name}={}", text::shell_word(value)))
                     .join(" ");
-                self.about_context = "none: neither HOME nor QUORATE_CONFIG is set".to_owned();
                 self.first_command = format!("export {set}; {put} && {get}");
-                self.context = None;
             }
         }
     }
@@ -125,7 +104,7 @@ impl Document {
             let Node { id, pid, endpoint, http, .. } = node;
             writeln!(text, "  node {id}   {endpoint}   {http}   pid {pid}").unwrap_or(());
         }
-        let policy = self.policies.first().map_or("", String::as_str);
+        let policy = self.operator.policies.first().map_or("", String::as_str);
         write!(
             text,
             "\n  policy   {policy}\n  context  {context}\n  console  {console}\n\nIn another terminal:\n\n  \
@@ -198,7 +177,8 @@ mod tests {
     #[test]
     fn the_document_keeps_its_fields_and_their_order() {
         let nodes = [node(1)];
-        let report = Document::new(Path::new("/d"), "dev", "quorate", nodes.iter().map(|node| (node, 17)));
+        let mut report = Document::new(Path::new("/d"), "quorate", nodes.iter().map(|node| (node, 17)));
+        report.tell_context(Some(Written { name: "dev".into(), other_default: None }), "quorate");
         let expected = r#"{
   "schema": 1,
   "kind": "dev",
@@ -237,7 +217,7 @@ mod tests {
     #[test]
     fn people_read_endpoints_pids_policy_and_a_first_command() {
         let nodes = [node(1), node(2)];
-        let report = Document::new(Path::new("/d"), "dev", "quorate", nodes.iter().map(|node| (node, 17)));
+        let report = Document::new(Path::new("/d"), "quorate", nodes.iter().map(|node| (node, 17)));
         let text = report.text();
         for words in
             ["https://127.0.0.1:7420", "pid 17", "/d/client/default.policy", "\n  quorate put greeting hello"]
@@ -250,8 +230,7 @@ mod tests {
     fn the_first_command_finds_the_cluster() {
         let nodes = [node(1)];
         let told = |written: Option<(&str, Option<&str>)>| {
-            let mut report =
-                Document::new(Path::new("/d"), "dev", "quorate", nodes.iter().map(|node| (node, 17)));
+            let mut report = Document::new(Path::new("/d"), "quorate", nodes.iter().map(|node| (node, 17)));
             let written = written.map(|(name, other)| Written {
                 name: name.to_owned(),
                 other_default: other.map(str::to_owned),

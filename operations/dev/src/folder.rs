@@ -9,7 +9,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 
 use quorate_base::time::clock;
-use quorate_client::files::create_directory;
+use quorate_client::files::{FileError, create_directory};
 use quorate_config::NodeConfig;
 use quorate_config::cluster::{Cluster, SettingsFile};
 use quorate_config::provision::{
@@ -17,20 +17,22 @@ use quorate_config::provision::{
     provision_unhardened,
 };
 
-use super::gateway::SIGSTORE;
-use super::node::DevNode;
-use super::ports::{Claims, NodePorts};
-use crate::error::CliError;
+use crate::error::DevError;
+use crate::node::DevNode;
+use crate::ports::{Claims, NodePorts};
 
 /// Present in every folder that belongs to `quorate dev`, and locked while it runs.
 const LOCK: &str = "dev.lock";
 /// Where files are before they are complete.
 const MAKING: &str = ".making";
+/// The directory of the Sigstore log's files.
+/// `--fresh` deletes it, so its name differs from the one that the manual uses for a real log.
+pub const SIGSTORE: &str = "dev-log";
 const DEFAULT_NODES: u16 = 3;
 const MAX_NODES: u16 = 9;
 
 /// A folder that is in use by this process.
-pub(super) struct Folder {
+pub struct Folder {
     path: PathBuf,
     /// The lock is released when the process ends, however it ends.
     _lock: File,
@@ -39,59 +41,59 @@ pub(super) struct Folder {
 
 /// What is asked for in a new cluster.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct NewCluster {
+pub struct NewCluster {
     /// `None`: as many nodes as there are, or three.
-    pub(super) nodes: Option<u16>,
+    pub nodes: Option<u16>,
     /// 0: any free ports.
-    pub(super) base_port: u16,
-    pub(super) hardened: bool,
+    pub base_port: u16,
+    pub hardened: bool,
 }
 
 impl Folder {
     /// Locks the folder, which is made if it does not exist.
-    pub(super) fn lock(path: &Path) -> Result<Self, CliError> {
+    pub fn lock(path: &Path) -> Result<Self, DevError> {
         create_directory(path)?;
-        let path = path.canonicalize().map_err(CliError::io("use directory", path))?;
+        let path = path.canonicalize().map_err(FileError::io("use directory", path))?;
         let file = path.join(LOCK);
         let lock = quorate_base::files::options(quorate_base::files::Readers::Owner).read(true).open(&file);
-        let mut lock = lock.map_err(CliError::io("open", &file))?;
+        let mut lock = lock.map_err(FileError::io("open", &file))?;
         match lock.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => return Err(in_use(&path, &file)),
-            Err(TryLockError::Error(error)) => return Err(CliError::io("lock", &file)(error)),
+            Err(TryLockError::Error(error)) => return Err(FileError::io("lock", &file)(error).into()),
         }
         let mut note = || -> io::Result<()> {
             lock.set_len(0)?;
             writeln!(lock, "{}", std::process::id())
         };
-        note().map_err(CliError::io("write", &file))?;
+        note().map_err(FileError::io("write", &file))?;
         Ok(Self { path, _lock: lock, ports: Claims::default() })
     }
 
     /// Its absolute path.
-    pub(super) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         &self.path
     }
 
     /// Deletes the cluster in it, with its data and keys. Anything else in the folder stays.
-    pub(super) fn clear(&self) -> Result<(), CliError> {
+    pub fn clear(&self) -> Result<(), FileError> {
         // The name is common, so a directory without the key is not ours.
         let recovery = self.path.join(RECOVERY);
         if recovery.join(RECOVERY).with_extension("key").exists() {
-            fs::remove_dir_all(&recovery).map_err(CliError::io("remove", &recovery))?;
+            fs::remove_dir_all(&recovery).map_err(FileError::io("remove", &recovery))?;
         }
-        let entries = fs::read_dir(&self.path).map_err(CliError::io("list", &self.path))?;
+        let entries = fs::read_dir(&self.path).map_err(FileError::io("list", &self.path))?;
         for entry in entries {
-            let entry = entry.map_err(CliError::io("list", &self.path))?;
+            let entry = entry.map_err(FileError::io("list", &self.path))?;
             if entry.file_name().to_str().is_some_and(is_ours) {
-                fs::remove_dir_all(entry.path()).map_err(CliError::io("remove", entry.path()))?;
+                fs::remove_dir_all(entry.path()).map_err(FileError::io("remove", entry.path()))?;
             }
         }
         Ok(())
     }
 
     /// The nodes of the cluster in the folder, which is made if there is none.
-    pub(super) fn nodes(&mut self, new: NewCluster) -> Result<Vec<DevNode>, CliError> {
+    pub fn nodes(&mut self, new: NewCluster) -> Result<Vec<DevNode>, DevError> {
         if self.path.join(MAKING).exists() {
             self.clear()?;
         }
@@ -106,7 +108,7 @@ impl Folder {
         if let Some(first) =
             nodes.first().filter(|first| new.base_port != 0 && !first.client.ends_with(&port))
         {
-            return Err(CliError::usage(
+            return Err(DevError::invalid(
                 format!(
                     "--base-port {}: the cluster in {} listens on {}",
                     new.base_port,
@@ -117,7 +119,7 @@ impl Folder {
             ));
         }
         match new.nodes {
-            Some(wanted) if usize::from(wanted) != nodes.len() => Err(CliError::usage(
+            Some(wanted) if usize::from(wanted) != nodes.len() => Err(DevError::invalid(
                 format!("--nodes {wanted}: the cluster in {} has {}", self.path.display(), nodes.len()),
                 "omit --nodes to resume it; --fresh deletes it and creates a new one; --dir creates one elsewhere",
             )),
@@ -125,21 +127,22 @@ impl Folder {
         }
     }
 
-    fn check_hardened(&self) -> Result<(), CliError> {
-        let cluster = Cluster::load(&self.path.join("node-1").join(CLUSTER_FILE)).map_err(CliError::other)?;
+    fn check_hardened(&self) -> Result<(), DevError> {
+        let cluster =
+            Cluster::load(&self.path.join("node-1").join(CLUSTER_FILE)).map_err(DevError::failed)?;
         if cluster.hardening.is_some() {
             return Ok(());
         }
-        Err(CliError::usage(
+        Err(DevError::invalid(
             format!("--hardened: the cluster in {} was created without it", self.path.display()),
             "omit --hardened to resume it, and see `quorate hardening --help`; --fresh deletes it and creates a new one",
         ))
     }
 
-    fn make(&mut self, new: NewCluster) -> Result<(), CliError> {
+    fn make(&mut self, new: NewCluster) -> Result<(), DevError> {
         let count = new.nodes.unwrap_or(DEFAULT_NODES);
         if !(1..=MAX_NODES).contains(&count) {
-            return Err(CliError::usage(
+            return Err(DevError::invalid(
                 format!("--nodes {count}: a cluster has 1 to {MAX_NODES}"),
                 "most clusters have three nodes",
             ));
@@ -155,17 +158,17 @@ impl Folder {
         };
         let making = self.path.join(MAKING);
         let provision = if new.hardened { provision } else { provision_unhardened };
-        provision(&plan, &making, clock::now()).map_err(CliError::other)?;
-        let entries = fs::read_dir(&making).map_err(CliError::io("list", &making))?;
+        provision(&plan, &making, clock::now()).map_err(DevError::failed)?;
+        let entries = fs::read_dir(&making).map_err(FileError::io("list", &making))?;
         for entry in entries {
-            let entry = entry.map_err(CliError::io("list", &making))?;
+            let entry = entry.map_err(FileError::io("list", &making))?;
             quorate_base::files::rename(&entry.path(), &self.path.join(entry.file_name()))
-                .map_err(CliError::io("move", entry.path()))?;
+                .map_err(FileError::io("move", entry.path()))?;
         }
-        fs::remove_dir(&making).map_err(CliError::io("remove", &making))
+        Ok(fs::remove_dir(&making).map_err(FileError::io("remove", &making))?)
     }
 
-    fn known_nodes(&mut self) -> Result<Vec<DevNode>, CliError> {
+    fn known_nodes(&mut self) -> Result<Vec<DevNode>, DevError> {
         let folders = (1..=MAX_NODES).map(|id| self.path.join(format!("node-{id}")));
         folders
             .take_while(|folder| folder.exists())
@@ -181,16 +184,16 @@ fn is_ours(name: &str) -> bool {
 }
 
 /// Whether a cluster runs in the folder. One that is there without a lock file is not of `quorate dev`, so nobody can tell.
-pub(super) fn is_in_use(path: &Path) -> bool {
+pub(crate) fn is_in_use(path: &Path) -> bool {
     match File::open(path.join(LOCK)) {
         Ok(lock) => matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)),
         Err(_) => path.exists(),
     }
 }
 
-fn in_use(path: &Path, lock: &Path) -> CliError {
+fn in_use(path: &Path, lock: &Path) -> DevError {
     let owner = fs::read_to_string(lock).unwrap_or_default();
-    CliError::usage(
+    DevError::invalid(
         format!("the cluster in {} is running already (process {})", path.display(), owner.trim()),
         "use it from any terminal, stop it with Ctrl-C in its own, or start another one with --dir",
     )
@@ -201,11 +204,12 @@ fn node_plan(id: u64, [client_port, peer_port, http_port]: NodePorts) -> NodePla
     NodePlan { id, host: listen.to_string(), listen, client_port, peer_port, http_port }
 }
 
-fn known_node(folder: &Path, ports: &mut Claims) -> Result<DevNode, CliError> {
+fn known_node(folder: &Path, ports: &mut Claims) -> Result<DevNode, DevError> {
     let advice = "correct it, or start over with `quorate dev --fresh`, which deletes the data";
     let path = folder.join(CONFIG_FILE);
-    let config = NodeConfig::load(&path).map_err(|error| CliError::usage(error, advice))?;
-    let cluster = Cluster::load(&config.node.cluster_file).map_err(|error| CliError::usage(error, advice))?;
+    let config = NodeConfig::load(&path).map_err(|error| DevError::invalid(error, advice))?;
+    let cluster =
+        Cluster::load(&config.node.cluster_file).map_err(|error| DevError::invalid(error, advice))?;
     ports.keep([config.listen.client, config.listen.peer, config.listen.http].map(|address| address.port()));
     let id = config.node.id;
     let member = cluster.members.values().find(|member| member.id.get() == id);

@@ -7,9 +7,8 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use quorate_base::time::clock::Stopwatch;
+use quorate_client::files::FileError;
 use tokio::process::{Child, ChildStdin, Command};
-
-use crate::error::CliError;
 
 /// How long a node may take to stop cleanly.
 const STOP_WITHIN: Duration = Duration::from_secs(20);
@@ -19,43 +18,43 @@ const LOG_END: u64 = 4096;
 const LOG_LINES: usize = 5;
 
 #[derive(Debug, Clone)]
-pub(super) struct DevNode {
-    pub(super) id: u64,
+pub struct DevNode {
+    pub id: u64,
     /// Address for clients, `host:port`.
-    pub(super) client: String,
+    pub client: String,
     /// Address of its HTTP port, `host:port`.
-    pub(super) http: String,
-    pub(super) config: PathBuf,
-    pub(super) data_dir: PathBuf,
-    pub(super) log: PathBuf,
+    pub http: String,
+    pub config: PathBuf,
+    pub data_dir: PathBuf,
+    pub log: PathBuf,
 }
 
-pub(super) struct NodeProcess {
-    pub(super) node: DevNode,
-    pub(super) pid: u32,
+pub(crate) struct NodeProcess {
+    pub(crate) node: DevNode,
+    pub(crate) pid: u32,
     process: Child,
     since: Stopwatch,
     /// How often in a row it ended soon after its start, before this process.
-    pub(super) early_ends: u32,
+    pub(crate) early_ends: u32,
     /// The node ends when this pipe does. Kept apart from `process`, which drops its own in `wait`.
     stdin: Option<ChildStdin>,
 }
 
 /// How a process ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct End {
+pub(crate) struct End {
     /// `with exit code 1`, `by signal 9`.
-    pub(super) how: String,
+    pub(crate) how: String,
     /// Whether it was asked to stop and did.
-    pub(super) clean: bool,
+    pub(crate) clean: bool,
 }
 
 impl NodeProcess {
     /// Starts `program server --config …`, in a process group of its own, so that Ctrl-C reaches only the parent.
-    pub(super) fn start(program: &Path, node: DevNode, early_ends: u32) -> Result<Self, CliError> {
+    pub(crate) fn start(program: &Path, node: DevNode, early_ends: u32) -> Result<Self, FileError> {
         let log =
             quorate_base::files::options(quorate_base::files::Readers::Owner).append(true).open(&node.log);
-        let log = log.map_err(CliError::io("open", &node.log))?;
+        let log = log.map_err(FileError::io("open", &node.log))?;
         let mut process = Command::new(program)
             .args(["server", "--until-stdin-closes", "--config"])
             .arg(&node.config)
@@ -65,31 +64,31 @@ impl NodeProcess {
             .process_group(0)
             .kill_on_drop(true)
             .spawn()
-            .map_err(CliError::io("start", program))?;
+            .map_err(FileError::io("start", program))?;
         let pid = process.id().unwrap_or_default();
         let stdin = process.stdin.take();
         Ok(Self { node, pid, process, since: Stopwatch::start(), early_ends, stdin })
     }
 
     /// Waits until it has ended. Can be cancelled.
-    pub(super) async fn ended(&mut self) -> End {
+    pub(crate) async fn ended(&mut self) -> End {
         match self.process.wait().await {
             Ok(status) => End::of(status),
             Err(error) => End { how: format!("and cannot be waited for: {error}"), clean: false },
         }
     }
 
-    pub(super) fn age(&self) -> Duration {
+    pub(crate) fn age(&self) -> Duration {
         self.since.elapsed()
     }
 
     /// How it ended, if it has.
-    pub(super) fn has_ended(&mut self) -> Option<End> {
+    pub(crate) fn has_ended(&mut self) -> Option<End> {
         self.process.try_wait().ok().flatten().map(End::of)
     }
 
     /// Asks it to stop, and kills it if it does not. Gives what went wrong, unless it had ended before.
-    pub(super) async fn stop(mut self) -> Option<String> {
+    pub(crate) async fn stop(mut self) -> Option<String> {
         if self.has_ended().is_some() {
             return None;
         }
@@ -109,7 +108,7 @@ impl NodeProcess {
     }
 
     /// The last lines of its log.
-    pub(super) fn log_end(&self) -> String {
+    pub(crate) fn log_end(&self) -> String {
         let read = || -> std::io::Result<String> {
             let mut log = File::open(&self.node.log)?;
             let length = log.metadata()?.len();

@@ -2,8 +2,7 @@
 
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 
-use crate::error::CliError;
-use crate::process::fill_random;
+use crate::error::DevError;
 
 /// Distance between the ports of one node and those of the next.
 const STEP: u16 = 10;
@@ -15,21 +14,21 @@ const RANGE: std::ops::Range<u16> = 10_000..30_000;
 const ATTEMPTS: usize = 200;
 
 /// The ports of a node: for clients, for nodes, HTTP.
-pub(super) type NodePorts = [u16; 3];
+pub(crate) type NodePorts = [u16; 3];
 
 /// Keeps other clusters of `quorate dev` from choosing the ports of this one, also while no node listens on them: before it has
 /// started, or after it was killed.
 ///
 /// A claim is the UDP port of the same number. That leaves the TCP port to the node, holds for all users, and ends with the process.
 #[derive(Debug, Default)]
-pub(super) struct Claims(Vec<UdpSocket>);
+pub(crate) struct Claims(Vec<UdpSocket>);
 
 impl Claims {
     /// Ports for `nodes` nodes: from `base` on, or free ones if it is 0.
-    pub(super) fn choose(&mut self, base: u16, nodes: u16) -> Result<Vec<NodePorts>, CliError> {
+    pub(crate) fn choose(&mut self, base: u16, nodes: u16) -> Result<Vec<NodePorts>, DevError> {
         if base != 0 {
             return block(base, nodes).ok_or_else(|| {
-                CliError::usage(
+                DevError::invalid(
                     format!("--base-port {base}: there are not enough ports above it"),
                     "choose a lower port",
                 )
@@ -41,11 +40,11 @@ impl Claims {
                 return Ok(ports);
             }
         }
-        Err(CliError::usage("no free ports were found on 127.0.0.1", "choose ports with --base-port"))
+        Err(DevError::invalid("no free ports were found on 127.0.0.1", "choose ports with --base-port"))
     }
 
     /// Claims ports that a node has in any case. Whether it can listen on them is for the node to say.
-    pub(super) fn keep(&mut self, ports: NodePorts) {
+    pub(crate) fn keep(&mut self, ports: NodePorts) {
         self.0.extend(ports.into_iter().filter_map(claim));
     }
 
@@ -72,9 +71,9 @@ fn block(base: u16, nodes: u16) -> Option<Vec<NodePorts>> {
 }
 
 /// A random multiple of [`STEP`] with room for `nodes` in [`RANGE`]. Not the first free one: that may be of a cluster that is stopped.
-fn random_base(nodes: u16) -> Result<u16, CliError> {
+fn random_base(nodes: u16) -> Result<u16, DevError> {
     let mut random = [0; 2];
-    fill_random(&mut random)?;
+    getrandom::fill(&mut random).map_err(DevError::failed)?;
     let places = (RANGE.end - RANGE.start) / STEP - nodes;
     Ok(RANGE.start + u16::from_le_bytes(random) % places * STEP)
 }

@@ -7,8 +7,8 @@ use futures::future::{join_all, select_all};
 use quorate_base::time::clock::Stopwatch;
 use quorate_net::http::probe;
 
-use super::node::{DevNode, End, NodeProcess};
-use crate::error::CliError;
+use crate::error::DevError;
+use crate::node::{DevNode, End, NodeProcess};
 
 /// How long a cluster may take until it serves. A node with much to replay says so in its log.
 const READY_WITHIN: Duration = Duration::from_secs(120);
@@ -25,7 +25,7 @@ const EARLY: Duration = Duration::from_secs(30);
 /// How often in a row a node may end early and still be restarted.
 const RESTARTS: u32 = 5;
 
-pub(super) struct Supervisor {
+pub struct Supervisor {
     program: PathBuf,
     running: Vec<NodeProcess>,
     waiting: Vec<Waiting>,
@@ -46,18 +46,18 @@ impl Waiting {
 }
 
 /// A node that has ended.
-pub(super) struct Ended {
-    pub(super) node: DevNode,
-    pub(super) pid: u32,
+pub struct Ended {
+    pub node: DevNode,
+    pub pid: u32,
     /// `by signal 9`.
-    pub(super) how: String,
-    pub(super) log_end: String,
-    pub(super) next: Next,
+    pub how: String,
+    pub log_end: String,
+    pub next: Next,
 }
 
 /// What is done about a node that has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Next {
+pub enum Next {
     RestartAfter(Duration),
     /// It was asked to stop.
     StaysStopped,
@@ -65,31 +65,31 @@ pub(super) enum Next {
     GivenUp(u32),
 }
 
-pub(super) enum Event {
+pub enum Event {
     Ended(Box<Ended>),
     Restarted { id: u64, pid: u32 },
 }
 
 impl Supervisor {
     /// Starts all nodes. If one cannot be started, the others end when they are dropped.
-    pub(super) fn start(program: &Path, nodes: Vec<DevNode>) -> Result<Self, CliError> {
+    pub fn start(program: &Path, nodes: Vec<DevNode>) -> Result<Self, DevError> {
         let running = nodes.into_iter().map(|node| NodeProcess::start(program, node, 0));
         let running = running.collect::<Result<_, _>>()?;
         Ok(Self { program: program.to_owned(), running, waiting: Vec::new() })
     }
 
     /// The nodes that are running, with their process ids.
-    pub(super) fn running(&self) -> impl Iterator<Item = (&DevNode, u32)> {
+    pub fn running(&self) -> impl Iterator<Item = (&DevNode, u32)> {
         self.running.iter().map(|process| (&process.node, process.pid))
     }
 
     /// Whether no node is running and none will be restarted.
-    pub(super) fn all_gone(&self) -> bool {
+    pub fn all_gone(&self) -> bool {
         self.running.is_empty() && self.waiting.is_empty()
     }
 
     /// Waits until every node serves, or has a fault that permanently prevents it; gives those faults.
-    pub(super) async fn ready(&mut self) -> Result<Vec<String>, CliError> {
+    pub async fn ready(&mut self) -> Result<Vec<String>, DevError> {
         let since = Stopwatch::start();
         let mut faults = Vec::new();
         for number in 0..self.running.len() {
@@ -100,7 +100,7 @@ impl Supervisor {
                     break;
                 }
                 if since.elapsed() > READY_WITHIN {
-                    return Err(CliError::other(format!(
+                    return Err(DevError::failed(format!(
                         "the cluster is not ready after {READY_WITHIN:?}: {reason}"
                     )));
                 }
@@ -108,7 +108,7 @@ impl Supervisor {
             }
         }
         if faults.len() > self.running.len() / 2 {
-            return Err(CliError::other(format!(
+            return Err(DevError::failed(format!(
                 "no majority of the nodes is healthy: {}",
                 faults.join("; ")
             )));
@@ -137,22 +137,20 @@ impl Supervisor {
         None
     }
 
-    fn check_none_ended(&mut self) -> Result<(), CliError> {
+    fn check_none_ended(&mut self) -> Result<(), DevError> {
         for process in &mut self.running {
             if let Some(End { how, .. }) = process.has_ended() {
                 let (id, log, end) = (process.node.id, process.node.log.display(), process.log_end());
                 let message = format!("node {id} ended {how} while it was starting; {log} ends with:\n{end}");
-                return Err(CliError::other(message));
+                return Err(DevError::failed(message));
             }
         }
         Ok(())
     }
 
     /// Waits for the next end or restart of a node; forever if none is left. Can be cancelled.
-    ///
-    /// # Errors
-    /// [`CliError`] if a node cannot be restarted, for instance because the program is gone.
-    pub(super) async fn event(&mut self) -> Result<Event, CliError> {
+    /// It fails if a node cannot be restarted, for instance because the program is gone.
+    pub async fn event(&mut self) -> Result<Event, DevError> {
         let pause = self.waiting.iter().map(Waiting::left).min();
         let paused = async {
             match pause {
@@ -185,10 +183,10 @@ impl Supervisor {
     }
 
     /// Restarts the node whose pause ends first.
-    fn restart(&mut self) -> Result<Event, CliError> {
+    fn restart(&mut self) -> Result<Event, DevError> {
         let first = self.waiting.iter().enumerate().min_by_key(|(_, waiting)| waiting.left());
         let Some((number, _)) = first else {
-            return Err(CliError::other("there is no node to restart"));
+            return Err(DevError::failed("there is no node to restart"));
         };
         let Waiting { node, early_ends, .. } = self.waiting.remove(number);
         let process = NodeProcess::start(&self.program, node, early_ends)?;
@@ -198,7 +196,7 @@ impl Supervisor {
     }
 
     /// Stops all nodes, and gives what went wrong.
-    pub(super) async fn stop(self) -> Vec<String> {
+    pub async fn stop(self) -> Vec<String> {
         join_all(self.running.into_iter().map(NodeProcess::stop)).await.into_iter().flatten().collect()
     }
 }
