@@ -3,30 +3,23 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
-use quorate_admin::access::grants_of;
-use quorate_client::Access;
+use quorate_admin::access::{AccessReport, grants_of, warnings};
 use quorate_core::system::access::ANONYMOUS;
 
 use crate::args::{Global, IfNotExists};
 use crate::error::{CliError, Exit};
 use crate::session::{Session, online};
 
-mod builders;
 mod changes;
 mod close;
-mod document;
 mod grants;
 mod issuer;
 mod keys;
+mod list;
 mod logins;
-mod unlisted;
-mod unsigned;
 
-pub(crate) use document::shown_grant;
-use document::{Document, table};
 use grants::{GrantArgs, RevokeArgs};
 use keys::KeyArgs;
-pub(crate) use keys::client_key_in;
 
 crate::error::diagnosed!(quorate_admin::access::AccessError);
 
@@ -149,28 +142,20 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             Command::Logins(args) => return logins::run(session, args).await,
             Command::Close { yes } => close::close(session, *yes).await?,
             Command::Open => close::open(session).await?,
-            Command::Issuer(command) => {
-                let issuers = issuer::run(session, command).await?;
-                return session.output.result("issuers", &issuers, issuer::table);
-            }
+            Command::Issuer(command) => return issuer::run(session, command).await,
             Command::List | Command::Certificate { .. } => session.client.list_access().await?,
         };
         if let Command::List = args.command {
-            grants::warn_of_public(session, grants_of(&access, ANONYMOUS));
-            builders::warn_of_unrestricted_builders(session, &access, ANONYMOUS);
+            session.output.warn_all(grants_of(&access, ANONYMOUS).iter().filter_map(warnings::of_public));
+            session.output.warn_all(warnings::of_builders(&access, ANONYMOUS));
         }
         // A listing has established whether the cluster is hardened.
         let hardening =
             if session.client.is_known_hardened() { session.client.hardening().await? } else { None };
-        session.output.result("access", &Document::of(&access, &hardening.unwrap_or_default()), table)
+        session.output.result(
+            "access",
+            &AccessReport::of(&access, &hardening.unwrap_or_default()),
+            list::table,
+        )
     })
-}
-
-/// Warns about the roles of a principal that do more, or less, than their author may expect.
-pub(crate) async fn warn_about_roles(session: &Session, access: &Access, name: &str) {
-    unlisted::warn(session, access, name).await;
-    builders::warn_of_unrestricted_builders(session, access, name);
-    if name == ANONYMOUS {
-        grants::warn_of_public(session, grants_of(access, name));
-    }
 }

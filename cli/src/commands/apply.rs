@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use quorate_admin::access::{CLIENT_SECRET_WARNING, can_authenticate};
+use quorate_admin::access::{CLIENT_SECRET_WARNING, ClientKey, can_authenticate, grants_of, warnings};
 use quorate_admin::apply::{self, Action, Change, Declaration, Kind, Options, Plan, Reconciler, Undeclared};
 use quorate_client::files::read_text;
+use quorate_core::system::access::ANONYMOUS;
 use serde::Serialize;
 use serde_json::json;
 
-use super::access::{client_key_in, warn_about_roles};
 use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::output::text;
@@ -82,7 +82,7 @@ fn read(path: &Path) -> Result<Declaration, CliError> {
 /// Whether the session uses an operator certificate.
 fn is_operator(global: &Global, session: &Session) -> Result<bool, CliError> {
     // A context can name a certificate that an API key replaces, and that need not exist.
-    let certificate = global.settings()?.cert.and_then(|path| client_key_in(&path).ok());
+    let certificate = global.settings()?.cert.and_then(|path| ClientKey::read(&path).ok());
     Ok(certificate.is_some_and(|it| it.is_operator() && session.client.public_key() == Some(it.public_key)))
 }
 
@@ -92,11 +92,7 @@ async fn preview(session: &Session, reconciler: Reconciler<'_>) -> Result<Exit, 
     if let Err(error) = reconciler.refuse_restoring(&plan) {
         session.output.warn(&format!("applying it needs --restore-revoked, because {error}"));
     }
-    let is_in_sync = plan.changes().next().is_none()
-        && plan.undeclared.is_empty()
-        && plan.blocked.is_empty()
-        && plan.access.closed;
-    Ok(if is_in_sync { Exit::Done } else { Exit::Drift })
+    Ok(if plan.is_in_sync() { Exit::Done } else { Exit::Drift })
 }
 
 async fn execute(session: &Session, reconciler: Reconciler<'_>) -> Result<Exit, CliError> {
@@ -121,7 +117,10 @@ async fn execute(session: &Session, reconciler: Reconciler<'_>) -> Result<Exit, 
     }
     show(session, &plan, done, false)?;
     for name in &principals {
-        warn_about_roles(session, &plan.access, name).await;
+        session.output.warn_all(warnings::of_roles(&session.client, &plan.access, name).await);
+        if name == ANONYMOUS {
+            session.output.warn_all(grants_of(&plan.access, name).iter().filter_map(warnings::of_public));
+        }
     }
     let keyless: Vec<_> =
         principals.into_iter().filter(|name| !can_authenticate(&plan.access, name)).collect();
@@ -144,7 +143,7 @@ fn show(session: &Session, plan: &Plan, changes: Vec<Change>, dry_run: bool) -> 
         &Document { dry_run, changes, undeclared: &plan.undeclared, blocked: &plan.blocked },
         table,
     )?;
-    plan.warnings.iter().for_each(|warning| session.output.warn(warning));
+    session.output.warn_all(&plan.warnings);
     if !plan.blocked.is_empty() {
         session
             .output
@@ -184,6 +183,6 @@ fn table(document: &Document<'_>) -> String {
 
 async fn export(session: &Session) -> Result<Exit, CliError> {
     let export = Box::pin(apply::export(&session.client)).await?;
-    export.warnings.iter().for_each(|warning| session.output.warn(warning));
+    session.output.warn_all(&export.warnings);
     session.output.result("declaration", &json!({"toml": export.text}), |_| export.text.clone())
 }

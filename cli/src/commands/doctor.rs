@@ -2,7 +2,6 @@
 //!
 //! With a configuration it examines the machine of that node first, and then the cluster.
 
-use std::fs;
 use std::path::PathBuf;
 
 use quorate_admin::access::ClientKey;
@@ -78,8 +77,7 @@ async fn examine(global: &Global, args: &Args) -> Result<Diagnosis, CliError> {
 pub(super) fn operator(global: &Global) -> Option<Finding> {
     let settings = global.settings().ok()?;
     let (certificate, key, authority) = (settings.cert?, settings.cert_key?, settings.cacert?);
-    let is_ordinary =
-        fs::read(&certificate).is_ok_and(|pem| ClientKey::from_pem(&pem).is_ok_and(|key| !key.is_operator()));
+    let is_ordinary = ClientKey::read(&certificate).is_ok_and(|key| !key.is_operator());
     (!is_ordinary).then(|| operator_certificate(&certificate, &key, &authority, clock::now()))
 }
 

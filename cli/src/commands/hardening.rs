@@ -3,21 +3,22 @@
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use quorate_admin::hardening::{self as admin, Credentials, Decisions, KeyReference, Plan, RecoveryFiles};
+use quorate_admin::access::ClientKey;
+use quorate_admin::hardening::{
+    self as admin, Credentials, Decisions, KeyReference, Plan, RecoveryFiles, Report,
+};
+use quorate_base::time::clock;
 use quorate_core::system::hardening::SystemRecords;
 
-use super::access::client_key_in;
 use crate::args::Global;
 use crate::confirm;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::session::{Session, online};
 
-mod document;
-mod review;
+mod show;
 
-use document::{Document, table};
-use quorate_base::time::clock;
+use show::table;
 
 crate::error::diagnosed!(admin::HardenError);
 
@@ -120,7 +121,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     match &args.command {
         Command::Show => {
             let records = online(global, async |session| Ok(session.client.system_records().await?))?;
-            global.output().result("hardening", &Document::of(&records, false, clock::now()), table)
+            global.output().result("hardening", &Report::of(&records, false, clock::now()), table)
         }
         Command::Enable(args) => change(global, async |session| enable(global, session, args).await),
         Command::AllowUnsigned { keys, issuers, undo } => change(global, async |session| {
@@ -168,12 +169,12 @@ fn report(output: Output, records: &SystemRecords, changed: bool) -> Result<Exit
     if !changed {
         output.hint("nothing was changed: the cluster is already in this state");
     }
-    output.result("hardening", &Document::of(records, changed, clock::now()), table)
+    output.result("hardening", &Report::of(records, changed, clock::now()), table)
 }
 
 async fn enable(global: &Global, session: &Session, args: &EnableArgs) -> Result<bool, CliError> {
     let decisions = Decisions {
-        certificate: global.settings()?.cert.as_deref().map(client_key_in).transpose()?,
+        certificate: global.settings()?.cert.as_deref().map(ClientKey::read).transpose()?,
         recovery: args.recovery_dir.as_deref().map(RecoveryFiles::new),
         keys: references(&args.keys)?,
         revoke_others: args.revoke_others,
@@ -187,7 +188,7 @@ async fn enable(global: &Global, session: &Session, args: &EnableArgs) -> Result
         ));
     }
     if plan.has_changes() {
-        session.output.warn(&review::describe(&plan, clock::now()));
+        session.output.warn(&admin::review(&plan, clock::now()));
         if !args.yes && !confirm::ask_yes(session.output, "Harden the cluster?")? {
             return Err(CliError::usage("nothing was changed", "--yes hardens the cluster without asking"));
         }
@@ -235,5 +236,5 @@ fn reference(argument: &str) -> Result<KeyReference, CliError> {
     if argument.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Ok(KeyReference::Id(argument.to_owned()));
     }
-    client_key_in(Path::new(argument)).map(KeyReference::Certificate)
+    Ok(KeyReference::Certificate(ClientKey::read(Path::new(argument))?))
 }

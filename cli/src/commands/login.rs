@@ -4,6 +4,7 @@ use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 
 use console::Term;
+use quorate_admin::access::GrantReport;
 use quorate_base::time::clock;
 use quorate_client::files::{check_room, create_directory, read_text};
 use quorate_client::{ApiKey, Hash};
@@ -15,7 +16,6 @@ use zeroize::Zeroizing;
 
 mod people;
 
-use super::access::shown_grant;
 use super::context::checked;
 use crate::args::Global;
 use crate::error::{CliError, Exit};
@@ -266,7 +266,7 @@ fn document(owner: &Account, (id, cluster): (Hash, String), context: String, fil
         principal: owner.principal.clone(),
         key_id: id.to_string(),
         expires_at: owner.expires_at.map(time::rfc3339),
-        may: owner.grants.iter().map(shown_grant).collect(),
+        may: owner.grants.iter().map(|grant| GrantReport::of_record(grant).text()).collect(),
         context,
         api_key_file: file.display().to_string(),
     }

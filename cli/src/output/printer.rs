@@ -135,6 +135,10 @@ impl Output {
         self.remark(true, message);
     }
 
+    pub(crate) fn warn_all(&self, warnings: impl IntoIterator<Item = impl AsRef<str>>) {
+        warnings.into_iter().for_each(|warning| self.warn(warning.as_ref()));
+    }
+
     /// With documents, whoever reads stderr as such still can: JSON gets a line of its own, YAML a comment.
     fn remark(&self, warning: bool, message: &str) {
         if self.format == Format::Json {

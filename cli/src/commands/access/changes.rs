@@ -2,14 +2,12 @@
 
 use std::path::PathBuf;
 
-use quorate_admin::access::KeyState;
-use quorate_admin::access::audit_log::{self, Action, Recorded};
-use quorate_base::time::clock;
-use quorate_client::{Access, Hash};
-use serde::Serialize;
+use quorate_admin::access::audit_log::{Action, Recorded};
+use quorate_admin::access::{Changes, ClientKey};
+use quorate_client::Hash;
 use serde_json::Value;
 
-use super::keys::client_key_in;
+use super::list::short;
 use crate::args::parse_key_id;
 use crate::error::{CliError, Exit};
 use crate::output::{Table, text};
@@ -33,59 +31,15 @@ pub(super) struct Args {
     certificate: Option<PathBuf>,
 }
 
-/// The document `access_changes`.
-#[derive(Debug, Serialize)]
-struct Document {
-    changes: Vec<Recorded<Action>>,
-    /// The keys that these actions registered, as far as they are still valid.
-    valid_keys: Vec<ValidKey>,
-    /// The issuers that these actions changed, as far as they are enabled.
-    enabled_issuers: Vec<String>,
-}
-
-#[derive(Debug, Serialize)]
-struct ValidKey {
-    principal: String,
-    key_id: String,
-}
-
 pub(super) async fn run(session: &Session, args: &Args) -> Result<Exit, CliError> {
-    let of_certificate = args.certificate.as_deref().map(client_key_in).transpose()?.map(|key| key.id());
-    let mut changes = audit_log::actions(&session.client).await?;
-    if let Some(key) = args.key.or(of_certificate) {
-        changes = audit_log::derived_from(changes, &key);
-    }
-    if changes.iter().any(|change| change.value.is_truncated()) {
+    let of_certificate = args.certificate.as_deref().map(ClientKey::read).transpose()?.map(|key| key.id());
+    let report = Changes::read(&session.client, args.key.or(of_certificate)).await?;
+    if report.changes.iter().any(|change| change.value.is_truncated()) {
         session
             .output
             .warn("an action was too long to be recorded in full: review every key in `quorate access list`");
     }
-    let document = Document::of(changes, &session.client.list_access().await?);
-    session.output.result("access_changes", &document, table)
-}
-
-impl Document {
-    fn of(changes: Vec<Recorded<Action>>, now: &Access) -> Self {
-        let done = || changes.iter().map(|change| &change.value).filter(|action| action.may_be_done());
-        let is_changed = |name: &str| {
-            done().flat_map(|action| action.items("issuers")).any(|issuer| issuer["name"] == name)
-        };
-        let valid = now.credentials.iter().filter(|key| KeyState::of(key, clock::now()) == KeyState::Valid);
-        let valid_keys = valid
-            .map(|key| (key, hex::encode(&key.id)))
-            .filter(|(key, id)| {
-                is_changed(&key.issuer) || done().flat_map(Action::registered_keys).any(|added| added == id)
-            })
-            .map(|(key, key_id)| ValidKey { principal: key.principal.clone(), key_id })
-            .collect();
-        let enabled_issuers =
-            now.issuers.iter().map(|issuer| issuer.name.clone()).filter(|name| is_changed(name)).collect();
-        Self { changes, valid_keys, enabled_issuers }
-    }
-}
-
-fn short(id: &str) -> &str {
-    id.get(..16).unwrap_or(id)
+    session.output.result("access_changes", &report, table)
 }
 
 fn text_of(value: &Value) -> &str {
@@ -124,7 +78,7 @@ fn summary(action: &Action) -> String {
     mode.into_iter().chain(roles).chain(keys).chain(issuers).chain(revoked).collect::<Vec<_>>().join("; ")
 }
 
-fn table(document: &Document) -> String {
+fn table(document: &Changes) -> String {
     if document.changes.is_empty() {
         return "the audit trail has no such action\n".to_owned();
     }

@@ -3,16 +3,12 @@
 use std::path::PathBuf;
 
 use clap::builder::PossibleValuesParser;
-use quorate_admin::access::{self as admin, Revocation};
+use quorate_admin::access::{self as admin, ClientKey, Revocation, warnings};
 use quorate_client::{Access, Bytes, Grant, Hash};
 use quorate_core::system::access::{self, ANONYMOUS, OPERATOR, Role};
 
-use super::builders::warn_of_unrestricted_builders;
-use super::keys::client_key_in;
-use super::unlisted;
 use crate::args::Global;
 use crate::error::CliError;
-use crate::output::text::shell_word;
 use crate::session::Session;
 
 /// A role, and where it holds. The ledger is the global `--ledger`.
@@ -100,11 +96,11 @@ pub(super) async fn grant(session: &Session, name: &str, grant: &Grant) -> Resul
     if !admin::can_authenticate(&access, name) {
         session.output.hint(&format!("{name} has no key yet: `quorate access key {name}` creates one"));
     }
-    unlisted::warn(session, &access, name).await;
-    warn_of_unrestricted_builders(session, &access, name);
+    session.output.warn_all(warnings::of_roles(&session.client, &access, name).await);
     if name == ANONYMOUS {
-        warn_of_public(session, std::slice::from_ref(grant));
-        if grant.role == Role::Reader.name() && admin::public_risk(grant).is_none() {
+        if let Some(warning) = warnings::of_public(grant) {
+            session.output.warn(&warning);
+        } else if grant.role == Role::Reader.name() {
             let ledger = &grant.ledger;
             session.output.hint(&format!(
                 "`quorate policy publish --ledger {ledger} --out FILE` writes what its readers need"
@@ -112,20 +108,6 @@ pub(super) async fn grant(session: &Session, name: &str, grant: &Grant) -> Resul
         }
     }
     Ok(access)
-}
-
-/// Warns about each grant to `anonymous` that does more than publish one ledger.
-pub(super) fn warn_of_public(session: &Session, grants: &[Grant]) {
-    for grant in grants {
-        if let Some(risk) = admin::public_risk(grant) {
-            let undo = format!(
-                "quorate access revoke {ANONYMOUS} --role {} --ledger {}",
-                grant.role,
-                shell_word(&grant.ledger)
-            );
-            session.output.warn(&format!("{risk}; `{undo}` ends that"));
-        }
-    }
 }
 
 pub(super) async fn revoke(
@@ -142,7 +124,7 @@ pub(super) async fn revoke(
             Revocation::Role { grant, any_prefix: args.prefix.is_none() }
         }
         Revoked { key: Some(id), .. } => Revocation::Key(id.clone()),
-        Revoked { certificate: Some(path), .. } => Revocation::PublicKey(client_key_in(path)?.public_key),
+        Revoked { certificate: Some(path), .. } => Revocation::PublicKey(ClientKey::read(path)?.public_key),
         Revoked { all, .. } => {
             assert!(*all, "clap requires one of --role, --key, --certificate and --all");
             Revocation::All
@@ -170,7 +152,7 @@ async fn revoke_operator(session: &Session, what: &Revoked) -> Result<Access, Cl
     };
     let key = match (&what.key, &what.certificate) {
         (Some(id), _) => Hash::from_hex(&id.to_ascii_lowercase()).map_err(|_| unclear())?,
-        (_, Some(path)) => client_key_in(path)?.id(),
+        (_, Some(path)) => ClientKey::read(path)?.id(),
         _ => return Err(unclear()),
     };
     let access = admin::revoke_operator_key(&session.client, key).await?;

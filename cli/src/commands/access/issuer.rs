@@ -2,22 +2,19 @@
 
 mod client_options;
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
 use quorate_admin::access::{
-    CLIENT_SECRET_WARNING, IssuerChange, KeySource, OpenRule, ca_certificates, change_issuer, enable_issuer,
-    remove_issuer_rules, subject_of,
+    CLIENT_SECRET_WARNING, IssuerChange, IssuerReport, IssuersReport, KeySource, change_issuer,
+    enable_issuer, read_ca_certificates, remove_issuer_rules, warnings,
 };
 use quorate_client::files::read_text;
-use quorate_client::{Bytes, ClaimPattern, Issuer, LoginRule};
-use quorate_core::system::login::{KeySetError, validate_key_set};
-use serde::Serialize;
+use quorate_client::{ClaimPattern, LoginRule};
 
 use self::client_options::ClientOptions;
-use crate::error::CliError;
+use crate::error::{CliError, Exit};
 use crate::output::{Table, text};
 use crate::session::Session;
 
@@ -126,40 +123,7 @@ fn parse_claim(text: &str) -> Result<ClaimPattern, ClaimError> {
     Ok(ClaimPattern { name: name.to_owned(), value: value.to_owned() })
 }
 
-/// The document `issuers`.
-#[derive(Debug, Serialize)]
-pub(super) struct Document {
-    issuers: Vec<Shown>,
-    /// Those that a restore has disabled.
-    disabled: Vec<Shown>,
-}
-
-#[derive(Debug, Serialize)]
-struct Shown {
-    name: String,
-    url: String,
-    audience: String,
-    keys_url: Option<String>,
-    /// Whether the cluster keeps its public keys, and does not fetch them.
-    keys_kept: bool,
-    key_in_audience: bool,
-    rules: Vec<ShownRule>,
-    client_id: Option<String>,
-    scopes: Vec<String>,
-    /// The subjects of a CA's certificates.
-    certificates: Vec<String>,
-    has_client_secret: bool,
-    allows_choice: bool,
-}
-
-#[derive(Debug, Serialize)]
-struct ShownRule {
-    principal: String,
-    /// `CLAIM=VALUE`
-    claims: Vec<String>,
-}
-
-pub(super) async fn run(session: &Session, command: &Command) -> Result<Document, CliError> {
+pub(super) async fn run(session: &Session, command: &Command) -> Result<Exit, CliError> {
     let access = match command {
         Command::List => session.client.list_access().await?,
         Command::Add(args) => change_issuer(&session.client, &args.change()?).await?,
@@ -171,31 +135,8 @@ pub(super) async fn run(session: &Session, command: &Command) -> Result<Document
     if matches!(command, Command::Add(args) if args.client.public_client_secret.is_some()) {
         session.output.warn(CLIENT_SECRET_WARNING);
     }
-    for warning in access.issuers.iter().filter_map(problem_with_keys) {
-        session.output.warn(&warning);
-    }
-    for rule in access.issuers.iter().chain(&access.disabled_issuers).flat_map(OpenRule::all_of) {
-        session.output.warn(&format!("{rule}; replace the rule, and {}", rule.advice()));
-    }
-    let shown = |issuers: &[Issuer]| issuers.iter().map(Shown::of).collect();
-    Ok(Document { issuers: shown(&access.issuers), disabled: shown(&access.disabled_issuers) })
-}
-
-/// Finds settings that earlier releases stored without a warning.
-fn problem_with_keys(issuer: &Issuer) -> Option<String> {
-    let name = &issuer.name;
-    if let Err(KeySetError::Private(_)) = validate_key_set(&issuer.keys) {
-        return Some(format!(
-            "the stored keys of {name} include a private key, which every principal can read: rotate it at the provider, then give \
-             --keys-file again"
-        ));
-    }
-    (!issuer.keys.is_empty() && !issuer.keys_url.is_empty()).then(|| {
-        format!(
-            "{name} uses its stored keys, and not {}: give --keys-url or --keys-file again to choose",
-            issuer.keys_url
-        )
-    })
+    session.output.warn_all(warnings::of_issuers(&access));
+    session.output.result("issuers", &IssuersReport::of(&access), table)
 }
 
 impl AddArgs {
@@ -218,42 +159,13 @@ impl AddArgs {
             client_secret: self.client.client_secret()?,
             allows_choice: self.client.allows_choice(),
             scopes: (!self.scopes.is_empty()).then(|| self.scopes.join(" ")),
-            certificates: self.ca_file.as_deref().map(read_ca).transpose()?,
+            certificates: self.ca_file.as_deref().map(read_ca_certificates).transpose()?,
             rule: name.map(|principal| LoginRule { principal, claims }),
         })
     }
 }
 
-fn read_ca(path: &Path) -> Result<Vec<Bytes>, CliError> {
-    let next = "give the certificate of the CA that issues the clients' certificates, or of its root";
-    let file = fs::read(path).map_err(CliError::io("read certificate", path))?;
-    ca_certificates(&file).map_err(|problem| CliError::usage(format!("{}: {problem}", path.display()), next))
-}
-
-impl Shown {
-    fn of(issuer: &Issuer) -> Self {
-        let rule = |rule: &LoginRule| ShownRule {
-            principal: rule.principal.clone(),
-            claims: rule.claims.iter().map(|claim| format!("{}={}", claim.name, claim.value)).collect(),
-        };
-        Self {
-            name: issuer.name.clone(),
-            url: issuer.url.clone(),
-            audience: issuer.audience.clone(),
-            keys_url: Some(issuer.keys_url.clone()).filter(|url| !url.is_empty()),
-            keys_kept: !issuer.keys.is_empty(),
-            key_in_audience: issuer.key_in_audience,
-            rules: issuer.rules.iter().map(rule).collect(),
-            client_id: Some(issuer.client_id.clone()).filter(|id| !id.is_empty()),
-            scopes: issuer.scopes.split_whitespace().map(str::to_owned).collect(),
-            certificates: issuer.certificates.iter().map(|der| subject_of(der)).collect(),
-            has_client_secret: !issuer.client_secret.is_empty(),
-            allows_choice: issuer.allows_choice,
-        }
-    }
-}
-
-pub(super) fn table(document: &Document) -> String {
+fn table(document: &IssuersReport) -> String {
     if document.issuers.is_empty() && document.disabled.is_empty() {
         return "no identity provider: `quorate access issuer add --help` shows how jobs log in\n".to_owned();
     }
@@ -283,7 +195,7 @@ pub(super) fn table(document: &Document) -> String {
             rules.row([&issuer.name, &rule.principal, &rule.claims.join(", ")]);
         }
     }
-    let disabled = document.disabled.iter().fold(String::new(), |notes, Shown { name, .. }| {
+    let disabled = document.disabled.iter().fold(String::new(), |notes, IssuerReport { name, .. }| {
         format!("{notes}\n{name} has been disabled since the restore: review its rules, then run `quorate access issuer enable {name}`\n")
     });
     text::lines(&format!("{issuers}\n{rules}{disabled}"))
@@ -291,6 +203,8 @@ pub(super) fn table(document: &Document) -> String {
 
 #[cfg(test)]
 mod tests {
+    use quorate_client::{Access, Issuer};
+
     use super::*;
     use crate::output::golden::compact;
 
@@ -313,7 +227,7 @@ mod tests {
             r#""has_client_secret": false,"allows_choice": false}],"#,
             r#""disabled": []}"#
         );
-        let document = Document { issuers: vec![Shown::of(&issuer)], disabled: Vec::new() };
+        let document = IssuersReport::of(&Access { issuers: vec![issuer], ..Access::default() });
         assert_eq!(compact("issuers", &document), expected);
     }
 }

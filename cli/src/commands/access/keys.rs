@@ -5,20 +5,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate_admin::access::{
-    AccessError, ClientKey, KeyMismatch, Revocation, WantedKey, add_key, credential, must_sign,
-    next_key_signs, revoke,
+    ClientKey, KeyMismatch, Revocation, WantedKey, add_key, must_sign, revoke, warnings,
 };
+use quorate_admin::hardening::{Credentials, HardenError, KeyReference, allow_unsigned};
 use quorate_base::time::clock;
 use quorate_client::files::{
     check_place_of_secret, create_directory, plain_file, publish, read_text, write_secret,
 };
-use quorate_client::{Access, ApiKey, Credential, Error, Grant, Micros, Outcome};
+use quorate_client::{Access, ApiKey, Credential, Grant, Micros};
 use quorate_context::identity;
-use quorate_core::system::access::ed25519_key;
 use serde::Serialize;
 
-use super::builders::warn_of_unrestricted_builders;
-use super::{unlisted, unsigned};
 use crate::args::{Global, IfNotExists, parse_nonzero_duration};
 use crate::error::{CliError, Exit};
 use crate::output::time;
@@ -51,17 +48,6 @@ pub(super) struct KeyArgs {
     unsigned: bool,
     #[command(flatten)]
     if_not_exists: IfNotExists,
-}
-
-impl KeyArgs {
-    /// When a key that is created now expires.
-    ///
-    /// Nodes know only the key, so the end of its certificate has no effect unless it is recorded as the key's.
-    fn expires_at(&self, certificate: Option<&ClientKey>) -> Option<Micros> {
-        let Some(lifetime) = self.expires else { return certificate?.expires_at };
-        let lifetime = u64::try_from(lifetime.as_micros()).unwrap_or(u64::MAX);
-        Some(Micros::new(clock::now().get().saturating_add(lifetime)))
-    }
 }
 
 /// The document `api_key`.
@@ -99,14 +85,24 @@ pub(super) async fn add(
     grant: Option<Grant>,
     args: &KeyArgs,
 ) -> Result<Exit, CliError> {
+    let certificate = args.certificate.as_deref();
+    let wanted = WantedKey {
+        principal: name,
+        grant: grant.as_ref(),
+        certificate: certificate.zip(certificate.map(ClientKey::read).transpose()?),
+        lifetime: args.expires,
+        signs: (args.sign || args.no_sign).then_some(args.sign),
+        unsigned: args.unsigned,
+        note: &args.note,
+    };
     if args.if_not_exists.is_set()
-        && let Some(credential) = find_existing(session, name, grant.as_ref(), args).await?
+        && let Some(credential) = find_existing(session, &wanted, args).await?
     {
         session.output.result("api_key", &Document::of(&credential, args, None), Document::line)?;
         IfNotExists::report_unchanged(session.output, format_args!("this key of {name}"));
         // The declaration is a second transaction, which an interrupted run may not have made.
         if args.unsigned {
-            unsigned::declare(session, &credential).await?;
+            declare_unsigned(session, &credential).await?;
         }
         return Ok(Exit::Done);
     }
@@ -114,25 +110,7 @@ pub(super) async fn add(
         check_place_of_secret(path)?;
     }
     let before = session.client.list_access().await?;
-    let signs = args.sign || (!args.no_sign && grant.is_none() && next_key_signs(&before, name));
-    if args.unsigned && (signs || must_sign(&before, name)) {
-        return Err(CliError::usage(
-            format!("--unsigned: {name} writes only with a signing key"),
-            "give the application a principal of its own, or revoke the signing keys and add --no-sign",
-        ));
-    }
-    let certificate = args.certificate.as_deref().map(|path| usable_key_in(path, name, signs)).transpose()?;
-    let (public_key, secret) = match &certificate {
-        Some(certificate) => (certificate.public_key.clone(), None),
-        None => {
-            let key = ApiKey::generate()?;
-            let key = if signs { key.signing_as(name)? } else { key };
-            (key.public_key()?, Some(key))
-        }
-    };
-    let expires_at = args.expires_at(certificate.as_ref()).map_or(0, Micros::get);
-    let credential =
-        Credential { expires_at, note: args.note.clone(), signs, ..credential(name, public_key) };
+    let (credential, secret) = wanted.create(&before, clock::now())?;
     // The file comes first, so that no failure leaves a key that nobody holds. The reader of a pipe may use the key at once, so
     // it gets one that is valid already.
     let file = args.out.as_deref().map(plain_file).transpose()?.flatten();
@@ -150,12 +128,31 @@ pub(super) async fn add(
     }
     tell(session, args, &credential, secret.is_some())?;
     match args.unsigned {
-        true => unsigned::declare(session, &credential).await?,
-        false => unsigned::warn_if_it_cannot_sign(session, &credential).await,
+        true => declare_unsigned(session, &credential).await?,
+        false => session.output.warn_all(warnings::of_key_type(&session.client, &credential).await),
     }
-    unlisted::warn(session, &after, name).await;
-    warn_of_unrestricted_builders(session, &after, name);
+    session.output.warn_all(warnings::of_roles(&session.client, &after, name).await);
     Ok(Exit::Done)
+}
+
+/// A cluster without signed writes accepts the key as it is, so that one script works before and after the upgrade step.
+async fn declare_unsigned(session: &Session, key: &Credential) -> Result<(), CliError> {
+    let id = hex::encode(&key.id);
+    let named = Credentials { keys: vec![KeyReference::Id(id.clone())], issuers: Vec::new() };
+    match allow_unsigned(&session.client, &named, true).await {
+        Ok(_) => session.output.hint("this key writes without a signature, so it cannot confer trust"),
+        Err(HardenError::NoSignedWrites) => session.output.warn(&format!(
+            "--unsigned has no effect, because this cluster does not require signed writes yet: pass `--unsigned {id}` to \
+             `quorate hardening enable`"
+        )),
+        Err(error) => {
+            session.output.warn(&format!(
+                "the key is registered, but not declared unsigned: run `quorate hardening allow-unsigned {id}`"
+            ));
+            return Err(error.into());
+        }
+    }
+    Ok(())
 }
 
 fn write_key(path: &Path, key: &ApiKey) -> Result<(), CliError> {
@@ -174,17 +171,9 @@ async fn register(
         Ok(access) => return Ok(access),
         Err(error) => error,
     };
-    let is_in_doubt = matches!(
-        error,
-        AccessError::Client(
-            Error::Unavailable { outcome: Outcome::Unknown, .. }
-                | Error::Untrusted { .. }
-                | Error::Server { .. }
-        )
-    );
     let id = hex::encode(&credential.id);
     let (done, next) = match file {
-        _ if !is_in_doubt && session.client.changes() == before => {
+        _ if !error.is_in_doubt() && session.client.changes() == before => {
             // A file that remains holds a key without any rights.
             file.and_then(|file| fs::remove_file(file).ok());
             return Err(error.into());
@@ -234,17 +223,15 @@ async fn revoke_lost(session: &Session, credential: &Credential, error: CliError
 /// The key that an earlier run of the same command has registered, or `None` if there is still one to register.
 async fn find_existing(
     session: &Session,
-    name: &str,
-    grant: Option<&Grant>,
+    wanted: &WantedKey<'_>,
     args: &KeyArgs,
 ) -> Result<Option<Credential>, CliError> {
-    let certificate = args.certificate.as_deref().map(client_key_in).transpose()?;
-    let (path, public_key) = match (&args.out, args.certificate.as_ref().zip(certificate.as_ref())) {
+    let (path, public_key) = match (args.out.as_deref(), &wanted.certificate) {
         (Some(path), _) if args.if_not_exists.finds_file(path)? => {
             (path, identity::read_key(path)?.public_key()?)
         }
         (Some(_), _) => return Ok(None),
-        (None, Some((path, certificate))) => (path, certificate.public_key.clone()),
+        (None, Some((path, certificate))) => (*path, certificate.public_key.clone()),
         (None, None) => {
             return Err(CliError::usage(
                 "--if-not-exists needs a file to check, because a key that was printed cannot be shown again",
@@ -253,30 +240,13 @@ async fn find_existing(
         }
     };
     let access = session.client.list_access().await?;
-    let wanted = WantedKey {
-        principal: name,
-        grant,
-        expires_by: args.expires_at(certificate.as_ref()),
-        signs: (args.sign || args.no_sign).then_some(args.sign),
-        note: &args.note,
-    };
-    let difference = match wanted.find(&access, &public_key, clock::now()) {
-        Ok(credential) => return Ok(Some(credential.clone())),
-        Err(KeyMismatch::Unregistered) if args.certificate.is_some() => return Ok(None),
-        Err(difference) => difference,
-    };
-    let next = match difference {
-        KeyMismatch::NoGrants(_) | KeyMismatch::MissingGrant(_) => {
-            format!("`quorate access grant {name}` gives it a role")
+    match wanted.find(&access, &public_key, clock::now()) {
+        Ok(credential) => Ok(Some(credential.clone())),
+        Err(KeyMismatch::Unregistered) if args.certificate.is_some() => Ok(None),
+        Err(difference) => {
+            Err(IfNotExists::mismatch(path.display(), &difference, &wanted.advice(&difference)))
         }
-        KeyMismatch::ValidLonger if args.certificate.is_some() => format!(
-            "`quorate access key {name} --certificate FILE`, without --if-not-exists, sets the expiry time of the key"
-        ),
-        _ => format!(
-            "`quorate access list` shows the keys, and `quorate access key {name} --out FILE` writes a new one to another file"
-        ),
-    };
-    Err(IfNotExists::mismatch(path.display(), difference, &next))
+    }
 }
 
 /// Reports a registered key.
@@ -304,35 +274,6 @@ fn tell(session: &Session, args: &KeyArgs, credential: &Credential, is_new: bool
     Ok(())
 }
 
-/// The public key of a certificate, or one in a file of its own.
-pub(crate) fn client_key_in(path: &Path) -> Result<ClientKey, CliError> {
-    let next = "give a file that begins with -----BEGIN CERTIFICATE----- or -----BEGIN PUBLIC KEY-----";
-    let file = fs::read(path).map_err(CliError::io("read certificate", path))?;
-    ClientKey::from_pem(&file)
-        .map_err(|problem| CliError::usage(format!("{}: {problem}", path.display()), next))
-}
-
-fn usable_key_in(path: &Path, name: &str, signs: bool) -> Result<ClientKey, CliError> {
-    let key = client_key_in(path)?;
-    let refused =
-        |problem: String, next: &str| CliError::usage(format!("{}: {problem}", path.display()), next);
-    key.check_usable().map_err(|problem| {
-        refused(problem.to_string(), "no client could connect with it: issue another certificate")
-    })?;
-    if let Some(end) = key.expires_at.filter(|end| *end <= clock::now()) {
-        let problem = format!("the certificate expired on {}", time::rfc3339_secs(end.as_secs()));
-        return Err(refused(problem, "issue a new certificate"));
-    }
-    if signs && ed25519_key(&key.public_key).is_none() {
-        let problem = format!("the key of {name} is to be a signing key, and only an Ed25519 key can be");
-        return Err(refused(
-            problem,
-            "give an Ed25519 certificate, or --no-sign for a key that does not sign",
-        ));
-    }
-    Ok(key)
-}
-
 /// Writes the API key in use as two PEM files.
 pub(super) fn write_certificate(
     global: &Global,
@@ -349,7 +290,7 @@ pub(super) fn write_certificate(
     let [cert, cert_key] = [identity::CERTIFICATE, identity::KEY].map(|name| out.join(name));
     if if_not_exists.finds_file(&cert_key)? {
         if !read_text(&cert_key)?.lines().eq(private.lines())
-            || client_key_in(&cert)?.public_key != key.public_key()?
+            || ClientKey::read(&cert)?.public_key != key.public_key()?
         {
             return Err(IfNotExists::mismatch(
                 out.display(),
@@ -401,19 +342,5 @@ mod tests {
         let expected =
             r#"{"schema": 1,"kind": "api_key_certificate","key_id": "ab","cert": "c","cert_key": "k"}"#;
         assert_eq!(compact("api_key_certificate", &document), expected);
-    }
-
-    #[test]
-    fn a_certificate_gives_the_key_that_its_owner_shows() {
-        let dir = tempfile::tempdir().unwrap();
-        let key = ApiKey::generate().unwrap();
-        let (certificate, private) = key.to_pem().unwrap();
-        let path = dir.path().join("a.crt");
-        fs::write(&path, certificate.replace('\n', "\r\n")).unwrap();
-        assert_eq!(client_key_in(&path).unwrap().public_key, key.public_key().unwrap());
-        fs::write(&path, private.as_bytes()).unwrap();
-        assert!(client_key_in(&path).unwrap_err().to_string().contains("PRIVATE KEY"));
-        fs::write(&path, "no certificate").unwrap();
-        assert!(client_key_in(&path).is_err());
     }
 }

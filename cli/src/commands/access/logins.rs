@@ -3,6 +3,7 @@
 use quorate_admin::access::audit_log::{self, Login, Recorded};
 use serde::Serialize;
 
+use super::list::short;
 use crate::confirm::confirm;
 use crate::error::{CliError, Exit};
 use crate::output::Table;
@@ -75,10 +76,9 @@ fn table(document: &Document) -> String {
     let mut rows = Table::new(["TIME", "KEY", "ISSUER", "SUBJECT", "NAME", "PRINCIPALS"]);
     for Recorded { time, value: login, .. } in &document.logins {
         let name = login.email.as_ref().or(login.username.as_ref()).map_or("-", String::as_str);
-        let key = login.key_id.get(..16).unwrap_or(&login.key_id);
         rows.row([
             time,
-            key,
+            short(&login.key_id),
             &login.issuer,
             login.subject.as_deref().unwrap_or("-"),
             name,

@@ -87,12 +87,12 @@ impl Login {
 }
 
 /// All administrative actions, oldest first.
-pub async fn actions(client: &Client) -> Result<Vec<Recorded<Action>>, AccessError> {
+pub(super) async fn actions(client: &Client) -> Result<Vec<Recorded<Action>>, AccessError> {
     read(client, ACTION_PREFIX, |_| true).await
 }
 
 /// The actions taken with a key, and those taken with any key or through any issuer that such an action added or changed.
-pub fn derived_from(actions: Vec<Recorded<Action>>, key: &Hash) -> Vec<Recorded<Action>> {
+pub(super) fn derived_from(actions: Vec<Recorded<Action>>, key: &Hash) -> Vec<Recorded<Action>> {
     let (mut keys, mut issuers) = (BTreeSet::from([key.to_string()]), BTreeSet::new());
     let mut selected = vec![false; actions.len()];
     // Records of different nodes are ordered by their clocks, so one pass could miss a descendant.

@@ -1,5 +1,9 @@
 //! Reads the certificates that an administrator registers or trusts, and refuses those that could never be used.
 
+use std::fs;
+use std::path::Path;
+
+use quorate_client::files::FileError;
 use quorate_client::{Bytes, Hash, Micros};
 use quorate_core::name::{ClusterId, ClusterOrigin};
 use quorate_core::system::access::credential_id;
@@ -10,6 +14,8 @@ use x509_parser::oid_registry::{OID_EC_P256, OID_NIST_EC_P384, OID_SIG_ED25519};
 use x509_parser::pem::Pem;
 use x509_parser::prelude::{FromDer as _, SubjectPublicKeyInfo, X509Certificate};
 use x509_parser::public_key::PublicKey;
+
+use super::error::AccessError;
 
 /// The year 4096. Tools write this date or a later one, such as that of RFC 5280 §4.1.2.5, for a certificate without an end.
 const NEVER_S: u64 = 67_090_118_400;
@@ -54,6 +60,13 @@ pub struct ClientKey {
 
 impl ClientKey {
     /// Reads the first certificate or public key in a PEM file.
+    pub fn read(path: &Path) -> Result<Self, AccessError> {
+        let next = "give a file that begins with -----BEGIN CERTIFICATE----- or -----BEGIN PUBLIC KEY-----";
+        let file = fs::read(path).map_err(FileError::io("read certificate", path))?;
+        Self::from_pem(&file).map_err(|problem| AccessError::unusable(path, problem, next))
+    }
+
+    /// The same for the contents of such a file.
     pub fn from_pem(file: &[u8]) -> Result<Self, CertificateError> {
         let blocks = blocks(file)?;
         let Some(pem) = blocks.iter().find(|pem| ["CERTIFICATE", "PUBLIC KEY"].contains(&pem.label.as_str()))
@@ -98,7 +111,7 @@ impl ClientKey {
     }
 
     /// Checks that a node's TLS handshake accepts the key and its certificate.
-    pub fn check_usable(&self) -> Result<(), CertificateError> {
+    pub(super) fn check_usable(&self) -> Result<(), CertificateError> {
         let (_, key) = SubjectPublicKeyInfo::from_der(&self.public_key).map_err(malformed)?;
         let curve = key.algorithm.parameters.as_ref().and_then(|parameters| parameters.as_oid().ok());
         let is_supported = match key.parsed() {
@@ -130,7 +143,13 @@ impl ClientKey {
 }
 
 /// The CA certificates in a PEM file, in DER. Other blocks, such as a private key, are left out.
-pub fn ca_certificates(file: &[u8]) -> Result<Vec<Bytes>, CertificateError> {
+pub fn read_ca_certificates(path: &Path) -> Result<Vec<Bytes>, AccessError> {
+    let next = "give the certificate of the CA that issues the clients' certificates, or of its root";
+    let file = fs::read(path).map_err(FileError::io("read certificate", path))?;
+    ca_certificates(&file).map_err(|problem| AccessError::unusable(path, problem, next))
+}
+
+pub(crate) fn ca_certificates(file: &[u8]) -> Result<Vec<Bytes>, CertificateError> {
     let blocks = blocks(file)?;
     let mut certificates = Vec::new();
     for pem in blocks.iter().filter(|pem| pem.label == "CERTIFICATE") {
@@ -149,7 +168,7 @@ pub fn ca_certificates(file: &[u8]) -> Result<Vec<Bytes>, CertificateError> {
 }
 
 /// The subject of a certificate in DER, for display.
-pub fn subject_of(der: &[u8]) -> String {
+pub(crate) fn subject_of(der: &[u8]) -> String {
     parse(der).map_or_else(|error| error.to_string(), |certificate| certificate.subject().to_string())
 }
 
@@ -167,4 +186,25 @@ fn parse(der: &[u8]) -> Result<X509Certificate<'_>, CertificateError> {
 
 fn malformed(error: impl ToString) -> CertificateError {
     CertificateError::Malformed(error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_client::ApiKey;
+
+    use super::*;
+
+    #[test]
+    fn a_certificate_gives_the_key_that_its_owner_shows() {
+        let dir = tempfile::tempdir().unwrap();
+        let key = ApiKey::generate().unwrap();
+        let (certificate, private) = key.to_pem().unwrap();
+        let path = dir.path().join("a.crt");
+        fs::write(&path, certificate.replace('\n', "\r\n")).unwrap();
+        assert_eq!(ClientKey::read(&path).unwrap().public_key, key.public_key().unwrap());
+        fs::write(&path, private.as_bytes()).unwrap();
+        assert!(ClientKey::read(&path).unwrap_err().to_string().contains("PRIVATE KEY"));
+        fs::write(&path, "no certificate").unwrap();
+        assert!(ClientKey::read(&path).is_err());
+    }
 }

@@ -1,5 +1,8 @@
 //! Errors of access control changes.
 
+use std::path::{Path, PathBuf};
+
+use quorate_client::files::FileError;
 use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 
 /// The minimum length of an abbreviated key ID, in hexadecimal digits.
@@ -11,6 +14,12 @@ pub(crate) const MIN_KEY_ID_DIGITS: usize = 8;
 pub enum AccessError {
     #[error(transparent)]
     Client(#[from] quorate_client::Error),
+    #[error(transparent)]
+    File(#[from] FileError),
+    #[error("{}: {problem}", path.display())]
+    UnusableFile { path: PathBuf, problem: String, next: &'static str },
+    #[error("--unsigned: {0} writes only with a signing key")]
+    MustSign(String),
     #[error("the cluster does not keep the change")]
     NotApplied,
     #[error("there is no principal named {0}")]
@@ -57,10 +66,32 @@ pub enum AccessError {
     MissingIssuerUrl(String),
 }
 
+impl AccessError {
+    pub(super) fn unusable(path: &Path, problem: impl ToString, next: &'static str) -> Self {
+        Self::UnusableFile { path: path.to_owned(), problem: problem.to_string(), next }
+    }
+
+    /// Whether the cluster may have made the change nevertheless.
+    pub fn is_in_doubt(&self) -> bool {
+        use quorate_client::{Error, Outcome};
+        matches!(
+            self,
+            Self::Client(
+                Error::Unavailable { outcome: Outcome::Unknown, .. }
+                    | Error::Untrusted { .. }
+                    | Error::Server { .. }
+            )
+        )
+    }
+}
+
 impl Diagnose for AccessError {
     fn diagnose(&self) -> Diagnosis<'_> {
         match self {
             Self::Client(error) => error.diagnose(),
+            Self::File(error) => error.diagnose(),
+            Self::UnusableFile { next, .. } => Kind::Invalid.advise(*next),
+            Self::MustSign(_) => Kind::Invalid.advise("give the application a principal of its own, or revoke the signing keys and add --no-sign"),
             Self::NotApplied | Self::UnreadableRecord(_) | Self::Record { .. } => Kind::Failed.diagnosis(),
             Self::UnknownPrincipal(_) => Kind::NotFound.advise("`quorate access list` lists the principals"),
             Self::NoGrants(name) => Kind::NotFound.advise(format!(

@@ -1,7 +1,7 @@
 //! Grants roles, and revokes roles and keys.
 
 use quorate_client::{Access, AccessChange, Bytes, Client, Credential, Grant, Hash, Principal};
-use quorate_core::system::access::{ANONYMOUS, Right, Role};
+use quorate_core::system::access::ANONYMOUS;
 
 use super::credentials::{all_keys, credential, without_keys};
 use super::derived::{is_within, remaining};
@@ -84,26 +84,6 @@ pub async fn revoke_operator_key(client: &Client, key: Hash) -> Result<Access, A
         Ok(AccessChange { revoked_keys, ..AccessChange::default() })
     })
     .await
-}
-
-/// What anyone could do if `anonymous` had this grant, unless it only publishes one ledger.
-pub fn public_risk(grant: &Grant) -> Option<String> {
-    let (role, ledger) = (Role::named(&grant.role)?, &grant.ledger);
-    let place = match ledger.strip_suffix('*') {
-        Some("") => "every present and future ledger".to_owned(),
-        Some(prefix) => format!("every present and future ledger whose name begins with {prefix}"),
-        None => format!("ledger {ledger}"),
-    };
-    let action = if role.allows(Right::Erase) {
-        "permanently destroy values in"
-    } else if role.allows(Right::Write) {
-        "write to"
-    } else if role.allows(Right::Log) && (ledger.ends_with('*') || ledger.starts_with('_')) {
-        "read"
-    } else {
-        return None;
-    };
-    Some(format!("anyone who can reach the cluster can {action} {place}, without a key"))
 }
 
 /// Whether the principal has an unrevoked key or a login rule, or needs neither.

@@ -94,7 +94,7 @@ pub fn must_sign(access: &Access, name: &str) -> bool {
 /// Whether a principal's next key is a signing key unless the administrator says otherwise.
 ///
 /// That includes a principal whose keys are all revoked, because a stolen key is revoked before it is replaced.
-pub fn next_key_signs(access: &Access, name: &str) -> bool {
+pub(super) fn next_key_signs(access: &Access, name: &str) -> bool {
     let has_key =
         access.credentials.iter().any(|key| key.principal == name && !key.revoked && key.issuer.is_empty());
     must_sign(access, name) || (!has_key && all_keys(access).any(|key| key.principal == name && key.signs))

@@ -7,6 +7,7 @@
 pub mod audit_log;
 mod builders;
 mod certificate;
+mod changes;
 mod client_secret;
 mod credentials;
 pub(crate) mod derived;
@@ -16,28 +17,35 @@ mod issuers;
 mod keys;
 mod listing;
 mod mode;
-mod registered;
+mod report;
 mod retry;
 mod rules;
 mod trails;
+mod wanted_key;
+pub mod warnings;
 
 pub use builders::overriding_grant;
-pub use certificate::{CertificateError, ClientKey, ca_certificates, subject_of};
+pub use certificate::{CertificateError, ClientKey, read_ca_certificates};
+pub(crate) use certificate::{ca_certificates, subject_of};
+pub use changes::{Changes, ValidKey};
 pub use client_secret::{CLIENT_SECRET_WARNING, NotAClientSecret, parse_client_secret};
 pub use credentials::credential;
 pub(crate) use credentials::without_keys;
 pub(crate) use derived::{covers, missing as missing_grants};
 pub use error::AccessError;
 pub(crate) use error::MIN_KEY_ID_DIGITS;
-pub use grants::{Revocation, can_authenticate, grant, grants_of, public_risk, revoke, revoke_operator_key};
+pub use grants::{Revocation, can_authenticate, grant, grants_of, revoke, revoke_operator_key};
 pub use issuers::{IssuerChange, KeySource, change_issuer, enable_issuer, remove_issuer_rules};
-pub use keys::{KeyState, add_key, must_sign, next_key_signs};
+pub use keys::{KeyState, add_key, must_sign};
 pub(crate) use listing::{all_issuers, listing, proven_access};
 pub use mode::{Lockout, set_closed};
 pub use quorate_proto::convert::OpenRule;
-pub use registered::{KeyMismatch, WantedKey};
+pub use report::{
+    AccessReport, GrantReport, IssuerReport, IssuersReport, KeyReport, PrincipalReport, RuleReport,
+};
 pub use retry::change;
 pub(crate) use retry::is_retryable;
 pub use rules::is_wider_rule;
 pub(crate) use rules::refuse_open_rules;
 pub(crate) use trails::{is_unwritten, owns_control, trails_under};
+pub use wanted_key::{KeyMismatch, WantedKey};

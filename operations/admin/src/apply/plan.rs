@@ -66,6 +66,14 @@ impl Plan {
         self.steps.iter().flat_map(|(_, changes)| changes)
     }
 
+    /// Whether the cluster matches the declaration. With access control disabled, no declaration is in force.
+    pub fn is_in_sync(&self) -> bool {
+        self.changes().next().is_none()
+            && self.undeclared.is_empty()
+            && self.blocked.is_empty()
+            && self.access.closed
+    }
+
     /// The undeclared access that someone has granted, or that was deleted from the declaration. If there is any, the declaration
     /// is not in force.
     ///

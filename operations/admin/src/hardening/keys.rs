@@ -80,12 +80,12 @@ pub(super) fn extended(
 }
 
 /// The registered keys that are neither revoked nor expired.
-pub fn valid_keys(view: SystemView<'_>, now: Micros) -> impl Iterator<Item = &CredentialRecord> {
+pub(super) fn valid_keys(view: SystemView<'_>, now: Micros) -> impl Iterator<Item = &CredentialRecord> {
     view.credentials.values().filter(move |key| !view.is_revoked(&key.id()) && !has_expired(key, now))
 }
 
 /// The valid keys of administrative principals that are not in `listed`.
-pub fn unlisted_keys(view: SystemView<'_>, listed: &[AdminKey], now: Micros) -> Vec<AdminKey> {
+pub(crate) fn unlisted_keys(view: SystemView<'_>, listed: &[AdminKey], now: Micros) -> Vec<AdminKey> {
     valid_keys(view, now)
         .filter(|key| is_administrative(view.grants(&key.principal)))
         .filter(|key| listed.iter().all(|listed| listed.public_key != key.public_key))

@@ -8,6 +8,8 @@ mod enable;
 mod error;
 mod keys;
 mod recovery;
+mod report;
+mod review;
 mod unsigned;
 
 pub use amend::{
@@ -15,6 +17,10 @@ pub use amend::{
 };
 pub use enable::{Decisions, Plan};
 pub use error::HardenError;
-pub use keys::{KeyReference, unlisted_keys, valid_keys};
+pub use keys::KeyReference;
+pub(crate) use keys::unlisted_keys;
 pub use recovery::RecoveryFiles;
-pub use unsigned::{Credentials, keys_that_cannot_sign, may_write, writing_keys};
+pub use report::{KeyReport, Report, UnsignedKey};
+pub use review::review;
+pub(crate) use unsigned::may_write;
+pub use unsigned::{Credentials, keys_that_cannot_sign};

@@ -83,7 +83,7 @@ fn signers(view: SystemView<'_>) -> BTreeSet<&str> {
 }
 
 /// Whether a principal may write to some ledger.
-pub fn may_write(records: &SystemRecords, principal: &str) -> bool {
+pub(crate) fn may_write(records: &SystemRecords, principal: &str) -> bool {
     let view = records.view();
     let mut grants = view.grants(principal).iter().chain(view.grants(ANONYMOUS));
     grants.any(|grant| grant.role().allows(Right::Write))
@@ -91,7 +91,7 @@ pub fn may_write(records: &SystemRecords, principal: &str) -> bool {
 }
 
 /// The valid keys that may write without a signature until the cluster has signed writes.
-pub fn writing_keys(records: &SystemRecords, now: Micros) -> Vec<&CredentialRecord> {
+pub(super) fn writing_keys(records: &SystemRecords, now: Micros) -> Vec<&CredentialRecord> {
     let signers = signers(records.view());
     valid_keys(records.view(), now)
         .filter(|key| !signers.contains(key.principal.as_str()) && may_write(records, &key.principal))

@@ -1,8 +1,7 @@
 //! What an administrator confirms before the upgrade step.
 
-use quorate_admin::access::subject_of;
-use quorate_admin::hardening::{Plan, may_write, valid_keys, writing_keys};
 use quorate_client::Micros;
+use quorate_core::display;
 use quorate_core::hash::sha256;
 use quorate_core::key::can_sign;
 use quorate_core::system::access::{ACCESS_KEY, ANONYMOUS, AccessRecord, CredentialRecord, Right};
@@ -10,9 +9,13 @@ use quorate_core::system::hardening::{AdminKey, is_administrative};
 use quorate_core::system::login::{IssuerRecord, LoginRule};
 use quorate_core::system::nodes::NodeState;
 
-use crate::output::text;
+use super::enable::Plan;
+use super::keys::valid_keys;
+use super::unsigned::{may_write, writing_keys};
+use crate::access::subject_of;
 
-pub(super) fn describe(plan: &Plan, now: Micros) -> String {
+/// Describes the plan for a person, with every entry escaped for a terminal.
+pub fn review(plan: &Plan, now: Micros) -> String {
     let authority = match plan.records.view().hardening {
         None => what_stays(plan, now),
         Some(current) => [
@@ -116,7 +119,7 @@ fn effects_on_writers(plan: &Plan, now: Micros) -> String {
 
 /// Entries are escaped one by one, so that a planted line break cannot imitate another section.
 fn section(title: &str, entries: impl Iterator<Item = String>) -> String {
-    let lines: String = entries.map(|entry| format!("\n  {}", text::line(entry.trim_end()))).collect();
+    let lines: String = entries.map(|entry| format!("\n  {}", display::line(entry.trim_end()))).collect();
     format!("{title}:{}\n", if lines.is_empty() { " none" } else { &lines })
 }
 
