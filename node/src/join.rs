@@ -19,6 +19,7 @@ use quorate_config::provision::{
     CLUSTER_FILE, CONFIG_FILE, COSIGNER_PUBLIC_FILE, LOG_SECRET_FILE, NodeSecrets, ProvisionError,
     config_text, random, read_seed, seed_text, write_seed,
 };
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_core::{
     block::BlockKey,
     key::{CosignerKey, KeyError, SignatureType, VerifierKey},
@@ -90,6 +91,16 @@ pub enum JoinError {
     Node(Box<RunError>),
     #[error(transparent)]
     File(#[from] files::FileError),
+}
+
+impl Diagnose for JoinError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::Silent(_) => Kind::Failed.advise("`quorate status` shows which nodes respond; check that their peer ports can be reached from here"),
+            Self::Ended { .. } | Self::Refused(_) | Self::Invitation(_) => Kind::Invalid.advise("ask an operator for a new invitation (`quorate member invite`)"),
+            _ => Kind::Invalid.advise("the cluster was not changed"),
+        }
+    }
 }
 
 /// A registered node.

@@ -152,10 +152,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         // A listing has established whether the cluster is hardened.
         let hardening =
             if session.client.is_known_hardened() { session.client.hardening().await? } else { None };
-        session.output.result(
-            "access",
-            &AccessReport::of(&access, &hardening.unwrap_or_default()),
-            list::table,
-        )
+        let report = AccessReport::of(&access, &hardening.unwrap_or_default());
+        session.output.result("access", &report, list::table)
     })
 }

@@ -2,9 +2,8 @@
 
 use std::path::PathBuf;
 
-use quorate_client::ClientBuilder;
-use quorate_config::layout::OperatorFiles;
-use quorate_context::{Context, contexts_file, default_dev_dir};
+use quorate_context::identity::identify;
+use quorate_context::{contexts_file, default_dev_dir};
 use quorate_dev::{Event, Folder, NewCluster, Supervisor, context_of, write_context};
 use quorate_gateway::console;
 
@@ -71,9 +70,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         let mut nodes = Supervisor::start(&executable, nodes)?;
         let ended = watch(&mut nodes, &folder, &mut stop, global.output()).await;
         global.output().hint("stopping");
-        for problem in nodes.stop().await {
-            global.output().warn(&problem);
-        }
+        global.output().warn_all(nodes.stop().await);
         ended
     })
 }
@@ -90,15 +87,13 @@ async fn watch(
         ready = nodes.ready() => ready?,
         _ = stop.received() => return Ok(Exit::Done),
     };
-    for fault in faults {
-        output.warn(&fault);
-    }
+    output.warn_all(faults);
     let mut document = Document::new(folder.path(), &program, nodes.running());
     let context = context_of(folder.path(), document.endpoints.clone());
     // Without a home there is no place for a context, and the cluster is reached by variables.
     let written = contexts_file().ok().map(|path| write_context(&path, folder.path(), context.clone()));
     document.tell_context(written.transpose()?, &program);
-    let operator = operator_client(&context, &document.operator)?;
+    let operator = identify(context.anonymous_builder()?, &context, |_, _| {})?;
     // The cluster is of use without the gateway and the console.
     let gateway = DevGateway::start(operator.clone(), &document.endpoints, folder.path()).await;
     document.gateway = gateway.inspect_err(|error| output.warn(&format!("no gateway: {error}"))).ok();
@@ -117,10 +112,4 @@ async fn watch(
         }
     }
     Err(CliError::other(format!("no node is left; their logs are in {}", folder.path().display())))
-}
-
-/// The gateway and the console have the operator's rights, which the context has too.
-fn operator_client(context: &Context, files: &OperatorFiles) -> Result<ClientBuilder, CliError> {
-    let read = |path: &String| std::fs::read(path).map_err(CliError::io("read", path));
-    Ok(context.anonymous_builder()?.identity_pem(read(&files.cert)?, read(&files.cert_key)?))
 }

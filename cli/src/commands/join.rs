@@ -14,6 +14,8 @@ use crate::error::{CliError, Exit};
 use crate::output::text;
 use crate::process::{block_on, program};
 
+crate::error::diagnosed!(JoinError);
+
 /// Create a node on this machine and join it to a cluster
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -65,9 +67,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     spinner.set_message("asking the cluster");
     let joined = block_on(async {
         let progress = |words: &str| spinner.set_message(words.to_owned());
-        join::join(&invitation, &args.dir, &args.data_dir, agent, &Clock::system(), progress)
-            .await
-            .map_err(failed)
+        Ok(join::join(&invitation, &args.dir, &args.data_dir, agent, &Clock::system(), progress).await?)
     });
     spinner.finish_and_clear();
     let joined = joined?;
@@ -101,24 +101,4 @@ fn read(path: &Path) -> Result<Invitation, CliError> {
             "ask an operator for an invitation (`quorate member invite`)",
         )
     })
-}
-
-fn failed(error: JoinError) -> CliError {
-    let next = match &error {
-        JoinError::Silent(_) => {
-            "`quorate status` shows which nodes respond; check that their peer ports can be reached from here"
-        }
-        JoinError::Ended { .. } | JoinError::Refused(_) | JoinError::Invitation(_) => {
-            "ask an operator for a new invitation (`quorate member invite`)"
-        }
-        _ => "the cluster was not changed",
-    };
-    match error {
-        JoinError::Silent(_) => CliError::Partly {
-            done: "the node's directory was created".to_owned(),
-            source: Box::new(CliError::other(error)),
-            next: next.to_owned(),
-        },
-        error => CliError::usage(error, next),
-    }
 }

@@ -12,6 +12,8 @@ use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::process::{StopSignal, block_on};
 
+crate::error::diagnosed!(TokenError);
+
 /// Keep a node's cosigner key in a PKCS#11 token
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -142,17 +144,5 @@ async fn serve(socket: &Path, token: TokenConfig, output: Output) -> Result<Exit
         Ok(()) => Ok(Exit::Done),
         Err(ServeError::Token(error)) => Err(error.into()),
         Err(error) => Err(CliError::other(error)),
-    }
-}
-
-impl From<TokenError> for CliError {
-    fn from(error: TokenError) -> Self {
-        match error {
-            // An exit code of its own, after which a supervisor does not try again.
-            TokenError::Pin(_) => {
-                Self::usage(error, "correct --pin-file first: tokens lock after a few wrong tries")
-            }
-            other => Self::other(other),
-        }
     }
 }

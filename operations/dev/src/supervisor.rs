@@ -3,7 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use futures::future::{join_all, select_all};
+use futures::future::{BoxFuture, join_all, select_all};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
 use quorate_base::time::clock::Stopwatch;
 use quorate_net::http::probe;
 
@@ -28,21 +30,8 @@ const RESTARTS: u32 = 5;
 pub struct Supervisor {
     program: PathBuf,
     running: Vec<NodeProcess>,
-    waiting: Vec<Waiting>,
-}
-
-/// A node that will be restarted.
-struct Waiting {
-    node: DevNode,
-    since: Stopwatch,
-    pause: Duration,
-    early_ends: u32,
-}
-
-impl Waiting {
-    fn left(&self) -> Duration {
-        self.pause.saturating_sub(self.since.elapsed())
-    }
+    /// Each completes when the pause of a node ends, with how often in a row that node has ended early.
+    waiting: FuturesUnordered<BoxFuture<'static, (DevNode, u32)>>,
 }
 
 /// A node that has ended.
@@ -75,7 +64,7 @@ impl Supervisor {
     pub fn start(program: &Path, nodes: Vec<DevNode>) -> Result<Self, DevError> {
         let running = nodes.into_iter().map(|node| NodeProcess::start(program, node, 0));
         let running = running.collect::<Result<_, _>>()?;
-        Ok(Self { program: program.to_owned(), running, waiting: Vec::new() })
+        Ok(Self { program: program.to_owned(), running, waiting: FuturesUnordered::new() })
     }
 
     /// The nodes that are running, with their process ids.
@@ -92,10 +81,11 @@ impl Supervisor {
     pub async fn ready(&mut self) -> Result<Vec<String>, DevError> {
         let since = Stopwatch::start();
         let mut faults = Vec::new();
-        for number in 0..self.running.len() {
-            while let Some(reason) = self.not_ready(number).await {
+        let nodes: Vec<DevNode> = self.running.iter().map(|process| process.node.clone()).collect();
+        for node in &nodes {
+            while let Some(reason) = not_ready(node).await {
                 self.check_none_ended()?;
-                if self.has_fault(number).await {
+                if has_fault(node).await {
                     faults.push(reason);
                     break;
                 }
@@ -116,27 +106,6 @@ impl Supervisor {
         Ok(faults)
     }
 
-    async fn has_fault(&self, number: usize) -> bool {
-        let Some(process) = self.running.get(number) else {
-            return false;
-        };
-        let answer = probe(&process.node.http, "/metrics", ANSWER_WITHIN).await;
-        answer.is_ok_and(|answer| answer.body.lines().any(|line| line == "quorate_fault 1"))
-    }
-
-    async fn not_ready(&self, number: usize) -> Option<String> {
-        let node = &self.running.get(number)?.node;
-        for path in READY_PATHS {
-            let reason = match probe(&node.http, path, ANSWER_WITHIN).await {
-                Ok(answer) if answer.status == 200 => continue,
-                Ok(answer) => format!("{path} returned {}: {}", answer.status, answer.body),
-                Err(error) => format!("{path}: {error}"),
-            };
-            return Some(format!("node {}: {reason}; its log is {}", node.id, node.log.display()));
-        }
-        None
-    }
-
     fn check_none_ended(&mut self) -> Result<(), DevError> {
         for process in &mut self.running {
             if let Some(End { how, .. }) = process.has_ended() {
@@ -151,16 +120,14 @@ impl Supervisor {
     /// Waits for the next end or restart of a node; forever if none is left. Can be cancelled.
     /// It fails if a node cannot be restarted, for instance because the program is gone.
     pub async fn event(&mut self) -> Result<Event, DevError> {
-        let pause = self.waiting.iter().map(Waiting::left).min();
-        let paused = async {
-            match pause {
-                Some(pause) => tokio::time::sleep(pause).await,
-                None => std::future::pending().await,
-            }
-        };
         tokio::select! {
             (end, number) = next_end(&mut self.running) => Ok(Event::Ended(Box::new(self.ended(number, end)))),
-            () = paused => self.restart(),
+            Some((node, early_ends)) = self.waiting.next() => {
+                let process = NodeProcess::start(&self.program, node, early_ends)?;
+                let event = Event::Restarted { id: process.node.id, pid: process.pid };
+                self.running.push(process);
+                Ok(event)
+            }
         }
     }
 
@@ -177,28 +144,33 @@ impl Supervisor {
         };
         let node = process.node.clone();
         if let Next::RestartAfter(pause) = next {
-            self.waiting.push(Waiting { node: node.clone(), since: Stopwatch::start(), pause, early_ends });
+            let restart = (node.clone(), early_ends);
+            self.waiting.push(tokio::time::sleep(pause).map(move |()| restart).boxed());
         }
         Ended { log_end: process.log_end(), pid: process.pid, how: end.how, node, next }
-    }
-
-    /// Restarts the node whose pause ends first.
-    fn restart(&mut self) -> Result<Event, DevError> {
-        let first = self.waiting.iter().enumerate().min_by_key(|(_, waiting)| waiting.left());
-        let Some((number, _)) = first else {
-            return Err(DevError::failed("there is no node to restart"));
-        };
-        let Waiting { node, early_ends, .. } = self.waiting.remove(number);
-        let process = NodeProcess::start(&self.program, node, early_ends)?;
-        let event = Event::Restarted { id: process.node.id, pid: process.pid };
-        self.running.push(process);
-        Ok(event)
     }
 
     /// Stops all nodes, and gives what went wrong.
     pub async fn stop(self) -> Vec<String> {
         join_all(self.running.into_iter().map(NodeProcess::stop)).await.into_iter().flatten().collect()
     }
+}
+
+async fn has_fault(node: &DevNode) -> bool {
+    let answer = probe(&node.http, "/metrics", ANSWER_WITHIN).await;
+    answer.is_ok_and(|answer| answer.body.lines().any(|line| line == "quorate_fault 1"))
+}
+
+async fn not_ready(node: &DevNode) -> Option<String> {
+    for path in READY_PATHS {
+        let reason = match probe(&node.http, path, ANSWER_WITHIN).await {
+            Ok(answer) if answer.status == 200 => continue,
+            Ok(answer) => format!("{path} returned {}: {}", answer.status, answer.body),
+            Err(error) => format!("{path}: {error}"),
+        };
+        return Some(format!("node {}: {reason}; its log is {}", node.id, node.log.display()));
+    }
+    None
 }
 
 /// Waits until a process ends; gives how, and its number.

@@ -13,6 +13,7 @@ use cryptoki::object::{Attribute, AttributeType, KeyType, ObjectClass, ObjectHan
 use cryptoki::session::{Session, UserType};
 use cryptoki::slot::Slot;
 use cryptoki::types::AuthPin;
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_net::agent::{AgentKey, PublicKey};
 use quorate_net::tls::files::{self, FileError};
 
@@ -62,6 +63,18 @@ pub enum TokenError {
     Unfit(String),
     #[error("the token failed: {}", briefly(.0))]
     Failed(Error),
+}
+
+impl Diagnose for TokenError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            // An exit code of its own, after which a supervisor does not try again.
+            Self::Pin(_) => {
+                Kind::Config.advise("correct --pin-file first: tokens lock after a few wrong tries")
+            }
+            _ => Kind::Failed.diagnosis(),
+        }
+    }
 }
 
 /// The function and its code, which the token's manual explains, without the standard's paragraph about it.

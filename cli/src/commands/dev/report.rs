@@ -21,7 +21,7 @@ pub(super) struct Document {
     about_context: String,
     pub(super) endpoints: Vec<String>,
     #[serde(flatten)]
-    pub(super) operator: OperatorFiles,
+    operator: OperatorFiles,
     trust_dir: String,
     nodes: Vec<Node>,
     /// To be pasted into any other terminal.

@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use quorate_client::Members;
-use quorate_cluster::membership::{self, Goal, WaitError};
+use quorate_cluster::membership::{self, Goal};
 
 use crate::args::parse_nonzero_duration;
 use crate::error::CliError;
-use crate::output::time;
 use crate::session::Session;
 
 /// How a change is made.
@@ -32,23 +31,5 @@ pub(super) async fn wait_for(session: &Session, goal: Goal, change: &Change) -> 
     };
     let members = membership::wait_for(&session.client, goal, change.wait, show).await;
     spinner.finish_and_clear();
-    members.map_err(|error| match error {
-        WaitError::UnknownNode(_) => CliError::not_found(
-            error,
-            "`quorate member invite` creates an invitation; `quorate member list` shows nodes and invitations",
-        ),
-        WaitError::Departed { .. } => CliError::usage(
-            error,
-            "a removed node never comes back; `quorate member invite` lets its machine join as a new node",
-        ),
-        WaitError::Timeout { missing } => CliError::Partly {
-            done: "the change continues in the background".to_owned(),
-            source: Box::new(CliError::other(format!(
-                "not done after {}: {missing}",
-                time::seconds(change.wait)
-            ))),
-            next: "`quorate member list` shows its progress; repeat the command to keep waiting".to_owned(),
-        },
-        WaitError::Client(error) => error.into(),
-    })
+    Ok(members?)
 }

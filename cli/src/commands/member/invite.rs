@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_client::files::{check_place_of_secret, write_secret};
-use quorate_cluster::membership::{InviteError, Invited, invite};
+use quorate_cluster::membership::{Invited, invite};
 use quorate_net::tls::Authority;
 use serde::Serialize;
 
@@ -55,12 +55,8 @@ pub(super) async fn run(global: &Global, session: &Session, args: &Args) -> Resu
     if let Some(path) = &args.out {
         check_place_of_secret(path)?;
     }
-    let invited = invite(&session.client, args.host.plan(args.listen), args.valid, authority.as_ref()).await;
-    let Invited { node, expires_at, invitation } = invited.map_err(|error| match error {
-        InviteError::Client(error) => error.into(),
-        error @ InviteError::ClusterFile(_) => CliError::unverified(error, "no invitation was written; examine the leader, or move leadership with `quorate member transfer` and invite again"),
-        error => CliError::other(error),
-    })?;
+    let Invited { node, expires_at, invitation } =
+        invite(&session.client, args.host.plan(args.listen), args.valid, authority.as_ref()).await?;
     let text = if args.out.is_some() { invitation.to_text() } else { invitation.to_base64() };
     let text = text.map_err(CliError::other)?;
     let document = Document {

@@ -7,4 +7,4 @@ pub mod expiry;
 mod text;
 
 pub use convert::{to_micros, to_system_time};
-pub use text::{rfc3339, rfc3339_nanos, rfc3339_secs, rfc3339_signed};
+pub use text::{rfc3339, rfc3339_nanos, rfc3339_secs, rfc3339_signed, seconds};

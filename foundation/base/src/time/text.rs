@@ -1,4 +1,5 @@
 //! Timestamps in RFC 3339 format. They are always in UTC, and have a fixed number of fractional digits so that they sort as text.
+//! Durations are rounded for people.
 
 use std::time::Duration;
 
@@ -33,6 +34,15 @@ fn format(time: Micros, after_year: &str) -> String {
     let date = DateTime::UNIX_EPOCH + Duration::from_micros(time.get() % CYCLE_US);
     let year = u64::from(date.year_ce().1) + time.get() / CYCLE_US * 400;
     format!("{year}-{}", date.format(after_year))
+}
+
+/// `4.2 s`, or `34 ms` below a second.
+pub fn seconds(duration: Duration) -> String {
+    let millis = duration.as_millis();
+    if millis < 1_000 {
+        return format!("{millis} ms");
+    }
+    format!("{}.{} s", millis / 1_000, millis % 1_000 / 100)
 }
 
 #[cfg(test)]

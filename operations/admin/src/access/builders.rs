@@ -3,6 +3,7 @@
 use quorate_client::{Access, Grant};
 use quorate_core::system::access::{ANONYMOUS, Right, Role};
 
+use super::derived::covers;
 use super::grants::grants_of;
 
 /// A grant with which a builder can lift refusals in a ledger for which it has the role `builder`, and the principal that holds
@@ -20,9 +21,5 @@ pub fn overriding_grant<'a>(access: &'a Access, builder: &'a str) -> Option<(&'a
 
 /// Whether two names or patterns have a ledger in common. The empty name is that of a cluster role.
 fn overlap(a: &str, b: &str) -> bool {
-    let covers = |pattern: &str, other: &str| match pattern.strip_suffix('*') {
-        Some(prefix) => other.starts_with(prefix),
-        None => pattern.is_empty() || pattern == other,
-    };
-    covers(a, b) || covers(b, a)
+    a.is_empty() || b.is_empty() || covers(a, b) || covers(b, a)
 }

@@ -93,6 +93,9 @@ impl Lockout {
 
 #[cfg(test)]
 mod tests {
+    use quorate_base::time::clock;
+    use quorate_client::Credential;
+
     use super::*;
 
     #[test]
@@ -111,15 +114,10 @@ mod tests {
             caller("10.0.0.2", 1, 9_000_000),
             caller("10.0.0.1", 3, 5_000_000),
         ];
-        let key =
-            quorate_client::Credential { principal: "ci".into(), ..quorate_client::Credential::default() };
-        let revoked = quorate_client::Credential {
-            principal: "old".into(),
-            revoked: true,
-            ..quorate_client::Credential::default()
-        };
+        let key = Credential { principal: "ci".into(), ..Credential::default() };
+        let revoked = Credential { principal: "old".into(), revoked: true, ..Credential::default() };
         let access = Access { credentials: vec![key.clone(), key, revoked], ..Access::default() };
-        let lines = Lockout::new(callers, &access, quorate_base::time::clock::now()).warnings();
+        let lines = Lockout::new(callers, &access, clock::now()).warnings();
         assert_eq!(lines.len(), 3, "{lines:?}");
         assert!(lines[0].starts_with("10.0.0.2"));
         assert!(

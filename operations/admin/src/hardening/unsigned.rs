@@ -98,7 +98,7 @@ pub(super) fn writing_keys(records: &SystemRecords, now: Micros) -> Vec<&Credent
         .collect()
 }
 
-/// Those of the [`writing_keys`] whose signatures replicas cannot verify, such as RSA and P-384 keys.
+/// The valid keys that may write, and whose signatures replicas cannot verify, such as RSA and P-384 keys.
 pub fn keys_that_cannot_sign(records: &SystemRecords, now: Micros) -> Vec<&CredentialRecord> {
     writing_keys(records, now).into_iter().filter(|key| !can_sign(&key.public_key)).collect()
 }

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
+use quorate_base::time::seconds;
 use quorate_client::{Client, Error, MemberInfo, Members, NodeId};
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_core::system::nodes::{NodeRecord, NodeState};
 use quorate_runtime::clock::Clock;
 
@@ -35,11 +37,21 @@ pub enum WaitError {
     /// The node is leaving or was removed, so it will never catch up.
     #[error("node {node} is {state}")]
     Departed { node: u64, state: String },
-    /// The cluster continues with the change.
-    #[error("not done in time: {missing}")]
-    Timeout { missing: String },
+    #[error("not done after {}: {missing}; the change continues in the background", seconds(*after))]
+    Timeout { after: Duration, missing: String },
     #[error(transparent)]
     Client(#[from] Error),
+}
+
+impl Diagnose for WaitError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::UnknownNode(_) => Kind::NotFound.advise("`quorate member invite` creates an invitation; `quorate member list` shows nodes and invitations"),
+            Self::Departed { .. } => Kind::Invalid.advise("a removed node never comes back; `quorate member invite` lets its machine join as a new node"),
+            Self::Timeout { .. } => Kind::Failed.advise("`quorate member list` shows its progress; repeat the command to keep waiting"),
+            Self::Client(error) => error.diagnose(),
+        }
+    }
 }
 
 /// Polls the cluster until the goal is reached, and returns the members at that time. After each poll, `progress` is told what is
@@ -66,7 +78,7 @@ pub async fn wait_for(
         };
         progress(&missing);
         if clock.monotonic() > deadline {
-            return Err(WaitError::Timeout { missing });
+            return Err(WaitError::Timeout { after: timeout, missing });
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

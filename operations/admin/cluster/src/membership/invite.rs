@@ -6,6 +6,7 @@ use quorate_client::{Client, Micros, NodeId, PeerAddress};
 use quorate_config::cluster::Cluster;
 use quorate_config::invitation::{Invitation, InvitationError, Terms};
 use quorate_config::provision::NodePlan;
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_core::system::nodes::{NodeRecord, NodeState};
 use quorate_net::tls::Authority;
 use quorate_runtime::clock::Clock;
@@ -33,6 +34,18 @@ pub enum InviteError {
     Invitation(#[from] InvitationError),
     #[error("the {0} in the leader's cluster file differ from the proven records")]
     ClusterFile(&'static str),
+}
+
+impl Diagnose for InviteError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::Client(error) => error.diagnose(),
+            Self::ClusterFile(_) => Kind::Unverified.advise(
+                "no invitation was written; examine the leader, or move leadership with `quorate member transfer` and invite again",
+            ),
+            Self::Random(_) | Self::Invitation(_) => Kind::Failed.diagnosis(),
+        }
+    }
 }
 
 /// Invites a node with the addresses in `plan`, whose id is ignored. `authority` issues the node's certificates; a cluster without
