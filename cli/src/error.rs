@@ -29,7 +29,6 @@ use quorate_core::receipt::ReceiptError;
 use crate::clock_skew;
 use crate::output::text;
 
-mod apply;
 mod settings;
 
 /// How the program ends.

@@ -8,7 +8,7 @@ use quorate_core::system::access::ANONYMOUS;
 
 use crate::args::{Global, IfNotExists};
 use crate::error::{CliError, Exit};
-use crate::session::{Session, online};
+use crate::session::online;
 
 mod changes;
 mod close;

@@ -15,6 +15,8 @@ use crate::error::{CliError, Exit};
 use crate::output::text;
 use crate::session::{Session, online};
 
+crate::error::diagnosed!(apply::ApplyError);
+
 /// Set up ledgers, trails, roles, issuers and signers from one file
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -130,10 +132,18 @@ async fn execute(session: &Session, reconciler: Reconciler<'_>) -> Result<Exit, 
             .output
             .hint(&format!("`quorate access key NAME` creates a key for those that have none yet: {names}"));
     }
-    match (plan.blocked.is_empty(), plan.excess_access().next()) {
+    let excess: String = plan.excess_access().map(|entry| format!("\n  {entry}")).collect();
+    match (plan.blocked.is_empty(), excess.is_empty()) {
         (false, _) => Ok(Exit::Frozen),
-        (true, None) => Ok(Exit::Done),
-        (true, Some(_)) => Err(CliError::undeclared_access(plan.excess_access())),
+        (true, true) => Ok(Exit::Done),
+        (true, false) => Err(CliError::Message {
+            exit: Exit::Drift,
+            message: format!("the cluster still has access that the file does not declare:{excess}"),
+            next: Some(
+                "pass --prune to remove it, or add it to the file; what the file declares is in effect"
+                    .to_owned(),
+            ),
+        }),
     }
 }
 

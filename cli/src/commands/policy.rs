@@ -1,12 +1,11 @@
 //! `quorate policy`: whose signatures this machine requires, and what that guarantees.
 
-use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
+use quorate_admin::policy::{PolicyError, Report, of_ledger, of_trail};
 use quorate_client::{Hash, Policy};
 use quorate_context::policy_files;
-use quorate_core::policy::PolicyFileError;
 use quorate_trail::names;
 use serde::Serialize;
 
@@ -18,7 +17,8 @@ use crate::session::online;
 mod follow;
 mod membership;
 mod publish;
-mod trail;
+
+crate::error::diagnosed!(PolicyError);
 
 /// Show or export the trust policy
 #[derive(Debug, clap::Args)]
@@ -104,29 +104,6 @@ which is secret. Put it on any web server, and publish the command that this pri
     },
 }
 
-#[derive(Debug, Serialize)]
-struct Key {
-    name: String,
-    vkey: String,
-}
-
-/// The document `policy`.
-#[derive(Debug, Serialize)]
-struct Document {
-    files: Vec<String>,
-    fingerprint: String,
-    logs: Vec<Key>,
-    witnesses: Vec<Key>,
-    counted_witnesses: String,
-    threshold: String,
-    /// With how many lying witnesses a fork is still impossible; `null` if not even with none.
-    fork_impossible_up_to: Option<String>,
-    may_be_down: String,
-    provably_guilty: String,
-    /// The IDs of their keys.
-    administrators: Vec<String>,
-}
-
 /// The document `policy_export`.
 #[derive(Debug, Serialize)]
 struct Exported {
@@ -143,7 +120,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let ledger = global.ledger_name()?;
     let ledger = ledger.as_str();
     match &args.command {
-        Command::Show => show(global, &files, &policy),
+        Command::Show => {
+            global.output().result("policy", &Report::of(&policy, &files), |report| table(report, &policy))
+        }
         Command::Membership { paths } => membership::run(global, paths),
         Command::Publish { out, keep_policy, if_not_exists } => {
             publish::run(global, out, *keep_policy, *if_not_exists)
@@ -156,7 +135,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             let may_be_trail = has_cluster && !single_ledger && names::check(ledger).is_ok();
             let follow = *follow || if_not_exists.is_set();
             let export = |policy| export(global, policy, out.as_deref(), *if_not_exists);
-            match policy_files::for_ledger(&policy, ledger).filter(|_| !follow && !trail) {
+            let existing = of_ledger(&policy, ledger).ok().filter(|_| !follow && !trail);
+            match existing {
                 Some(existing) if !may_be_trail => export(existing),
                 existing => online(global, async |session| {
                     let is_trail =
@@ -170,12 +150,10 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
                         }
                         false => Policy::clone(&*session.ledger.policy().await?),
                     };
-                    if is_trail {
-                        return export(Ok(trail::policy(session, &policy).await?));
-                    }
-                    let policy = policy_files::for_ledger(&policy, ledger)
-                        .ok_or_else(|| CliError::other("the policy of the ledger does not list its log"))?;
-                    export(policy)
+                    export(match is_trail {
+                        true => of_trail(&session.client, ledger, &policy).await?,
+                        false => of_ledger(&policy, ledger)?,
+                    })
                 }),
             }
         }
@@ -184,11 +162,10 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
 
 fn export(
     global: &Global,
-    policy: Result<Policy, PolicyFileError>,
+    policy: Policy,
     out: Option<&Path>,
     if_not_exists: IfNotExists,
 ) -> Result<Exit, CliError> {
-    let policy = policy.map_err(CliError::other)?;
     if let Some(path) = out {
         let next =
             "to replace it, use --follow instead of --if-not-exists, and give the new file to its users";
@@ -212,28 +189,7 @@ fn export(
     Ok(Exit::Done)
 }
 
-fn show(global: &Global, files: &[PathBuf], policy: &Policy) -> Result<Exit, CliError> {
-    let promise = policy.promise();
-    let key = |name: &dyn Display, key: &dyn Display| Key { name: name.to_string(), vkey: key.to_string() };
-    let logs = policy.logs().iter().map(|log| key(&log.key().name(), log.key()));
-    let witnesses = policy.witnesses().iter().map(|witness| key(witness.name(), witness.key()));
-    let others = policy.other_witnesses().iter().map(|witness| key(witness.name(), witness.key()));
-    let document = Document {
-        files: files.iter().map(|file| file.display().to_string()).collect(),
-        fingerprint: policy.fingerprint().to_string(),
-        logs: logs.collect(),
-        witnesses: witnesses.chain(others).collect(),
-        counted_witnesses: promise.witnesses.to_string(),
-        threshold: promise.threshold.to_string(),
-        fork_impossible_up_to: promise.fork_impossible_up_to.map(|liars| liars.to_string()),
-        may_be_down: promise.may_be_down.to_string(),
-        provably_guilty: promise.provably_guilty.to_string(),
-        administrators: policy.administrators().iter().map(Hash::to_string).collect(),
-    };
-    global.output().result("policy", &document, |document| table(document, policy))
-}
-
-fn table(document: &Document, policy: &Policy) -> String {
+fn table(document: &Report, policy: &Policy) -> String {
     let mut keys = Table::new(["KEY OF", "NAME", "VKEY"]);
     for (kind, named) in [("log", &document.logs), ("witness", &document.witnesses)] {
         for key in named {
@@ -273,13 +229,15 @@ fn spoken(hash: &Hash) -> String {
 
 #[cfg(test)]
 mod tests {
+    use quorate_admin::policy::Key;
+
     use super::*;
     use crate::output::golden::{compact, some};
 
     #[test]
     fn the_documents_keep_their_form() {
         let key = |name: &str| Key { name: name.into(), vkey: format!("{name}+1+2") };
-        let document = Document {
+        let document = Report {
             files: vec!["p".into()],
             fingerprint: "00".into(),
             logs: vec![key("o")],

@@ -85,3 +85,23 @@ impl PublicLedger {
         ))
     }
 }
+
+/// Only the certificates of a PEM file, which may hold a private key too.
+pub fn certificates_in(pem: &str) -> String {
+    const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
+    const END: &str = "-----END CERTIFICATE-----";
+    let bodies = pem.split(BEGIN).skip(1).filter_map(|rest| rest.split_once(END));
+    bodies.fold(String::new(), |all, (body, _)| format!("{all}{BEGIN}{body}{END}\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_private_key_beside_the_certificate_is_not_published() {
+        let certificate = "-----BEGIN CERTIFICATE-----\nAA==\n-----END CERTIFICATE-----\n";
+        let key = "-----BEGIN PRIVATE KEY-----\nBB==\n-----END PRIVATE KEY-----\n";
+        assert_eq!(certificates_in(&[key, certificate, key, certificate].concat()), certificate.repeat(2));
+    }
+}

@@ -10,7 +10,7 @@
 //! | [`capacity`] | estimate the disk, memory and network that a workload needs |
 //! | [`hardening`] | harden a cluster, and maintain its administrator keys |
 //! | [`ledgers`] | describe the ledgers of a cluster |
-//! | [`policy`] | select the administrators that an exported trust policy names |
+//! | [`policy`] | describe a trust policy, and export that of a ledger or a trail |
 //! | [`restore`] | reapply the untrusts, erasures and revocations that a restore has lost |
 //! | [`retention`] | erase many values by prefix, by age or from a list |
 //! | [`trail`] | create, rotate, archive and verify a trail of ledgers |

@@ -1,10 +1,8 @@
 //! `quorate policy export --follow`: the policy for the current members and administrators.
 
-use std::fs;
-
 use quorate_admin::access::ClientKey;
-use quorate_admin::policy::{current_administrators, known_administrators};
-use quorate_client::{CheckpointOptions, Client, Error, Policy};
+use quorate_admin::policy::administrators;
+use quorate_client::{CheckpointOptions, Client, Policy};
 
 use crate::args::{Global, IfNotExists};
 use crate::error::CliError;
@@ -36,16 +34,9 @@ pub(super) async fn current_policy(
         ));
     }
     // The client has already reported a certificate that it cannot use.
-    let certificate = settings.cert.and_then(|path| ClientKey::from_pem(&fs::read(path).ok()?).ok());
-    let known = known_administrators(&client, certificate.as_ref());
-    let administrators = match current_administrators(&client, &known).await {
-        Ok(current) => current,
-        Err(error @ (Error::Denied { .. } | Error::Config(_) | Error::Unavailable { .. })) => {
-            session.output.warn(&format!("the administrators in this policy may be out of date: {error}"));
-            known
-        }
-        Err(error) => return Err(error.into()),
-    };
+    let certificate = settings.cert.and_then(|path| ClientKey::read(&path).ok());
+    let administrators =
+        administrators(&client, certificate.as_ref(), |why| session.output.warn(why)).await?;
     client.flush().await?;
     Ok(policy.with_administrators(administrators))
 }

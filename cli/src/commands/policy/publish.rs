@@ -3,10 +3,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use quorate_admin::policy::of_ledger;
 use quorate_client::files::{publish, read_text};
 use quorate_client::{CheckpointOptions, MemoryTrust};
-use quorate_context::public::PublicLedger;
-use quorate_context::{ContextError, policy_files};
+use quorate_context::ContextError;
+use quorate_context::public::{PublicLedger, certificates_in};
 use quorate_core::policy::Policy;
 use serde::Serialize;
 
@@ -38,10 +39,7 @@ pub(super) fn run(
             // If no node responds, a client keeps the policy that it has, and an outdated file would seem current.
             session.ledger.checkpoint(CheckpointOptions::latest()).await?;
         }
-        let policy = policy_files::for_ledger(&*session.ledger.policy().await?, ledger);
-        let policy = policy
-            .ok_or_else(|| CliError::other("the policy of the ledger does not list its log"))?
-            .map_err(CliError::other)?;
+        let policy = of_ledger(&*session.ledger.policy().await?, ledger)?;
         let policy = match (keep_policy || out.is_file()).then(|| published_policy(out)) {
             Some(published) if keep_policy => published?,
             Some(Ok(published))
@@ -108,24 +106,4 @@ fn published_policy(file: &Path) -> Result<Policy, CliError> {
     let published: PublicLedger =
         serde_json::from_str(&read_text(file)?).map_err(|error| invalid(error.to_string()))?;
     Policy::parse(published.policy).map_err(|error| invalid(error.to_string()))
-}
-
-/// Only the certificates of a PEM file, which may hold a private key too.
-fn certificates_in(pem: &str) -> String {
-    const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
-    const END: &str = "-----END CERTIFICATE-----";
-    let bodies = pem.split(BEGIN).skip(1).filter_map(|rest| rest.split_once(END));
-    bodies.fold(String::new(), |all, (body, _)| format!("{all}{BEGIN}{body}{END}\n"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_private_key_beside_the_certificate_is_not_published() {
-        let certificate = "-----BEGIN CERTIFICATE-----\nAA==\n-----END CERTIFICATE-----\n";
-        let key = "-----BEGIN PRIVATE KEY-----\nBB==\n-----END PRIVATE KEY-----\n";
-        assert_eq!(certificates_in(&[key, certificate, key, certificate].concat()), certificate.repeat(2));
-    }
 }

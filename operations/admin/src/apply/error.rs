@@ -1,5 +1,7 @@
 //! Errors in a declaration, and of applying one.
 
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
+
 use super::change::Change;
 use crate::access::AccessError;
 use crate::trail::TrailError;
@@ -44,6 +46,33 @@ pub enum ApplyError {
     Principal { name: String, problem: String },
     #[error("the cluster kept changing while the file was applied")]
     Contended,
+}
+
+impl Diagnose for ApplyError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::Client(error) => error.diagnose(),
+            Self::Access(error) => error.diagnose(),
+            Self::Trail(error) => error.diagnose(),
+            Self::Notary(error) => error.diagnose(),
+            Self::Sigstore(error) => error.diagnose(),
+            Self::OtherCluster { .. } => Kind::Invalid.advise("select that cluster with --context, or correct the key `cluster` in the file"),
+            Self::UnnamedCluster(name) => Kind::Invalid.advise(format!("if the file is for this cluster, begin it with the line: cluster = \"{name}\"")),
+            Self::RestorePending => Kind::Conflict.advise(
+                "run `quorate backup reconcile` and `quorate backup accept` first (docs/operations/restore.md); if the file \
+                 reflects every revocation, --restore-revoked applies it now",
+            ),
+            Self::Lockout(_) => Kind::Invalid.advise(
+                "keep your access in the file, or have it applied by another administrator or with an operator certificate",
+            ),
+            Self::RestoresRevoked(_) => Kind::Conflict.advise(
+                "`quorate access changes` shows who revoked a role or an issuer; remove these entries from the file, or pass \
+                 --restore-revoked if they should be in force again",
+            ),
+            Self::Principal { .. } => Kind::Invalid.advise("use a pattern such as 'team-*' instead of many roles"),
+            Self::Contended => Kind::Conflict.advise("check whether someone else is applying a different file, then repeat the command"),
+        }
+    }
 }
 
 fn listed(changes: &[Change]) -> String {
