@@ -1,8 +1,8 @@
 //! The commands, one module each.
 //!
 //! Contract, the same for all: `Args` is what clap reads; `run` carries it out, writes the result to stdout and gives the
-//! exit code; `Document` is the result for programs, and `table` the same for people. What only one command needs is in
-//! a folder with its name.
+//! exit code; the library's report, or else `Document`, is the result for programs, and `table` the same for people. What only
+//! one command needs is in a folder with its name.
 //!
 //! An error means that no result was written. `authenticate`, `status` and `doctor` have a result, and an exit code other
 //! than 0, when what they found is wrong.
