@@ -17,19 +17,14 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use quorate_archive_s3::BucketError;
 use quorate_client::{Changes, Error as ClientError};
-use quorate_cluster::node_client::NodeClientError;
 use quorate_core::evidence::Evidence;
 use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_core::policy::PolicyFileError;
-use quorate_core::position::Micros;
 use quorate_core::receipt::ReceiptError;
 
-use crate::clock_skew;
 use crate::output::text;
 
-mod settings;
 
 /// How the program ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -114,9 +109,9 @@ pub(crate) enum CliError {
     /// A failure of this machine after the cluster had acknowledged a change of the command.
     #[error(transparent)]
     AfterChanges(Box<CliError>),
-    /// An error whose message does not say what probably caused it.
-    #[error("{source}; {cause}")]
-    Explained { source: Box<CliError>, cause: String, next: String },
+    /// An error whose message and advice are replaced, because the command knows more about its cause.
+    #[error("{message}")]
+    Explained { error: Box<CliError>, message: String, next: Option<String> },
     /// An answer that signed statements contradict, with the file in which they are kept.
     #[error("{source}; the evidence is in {}", file.display())]
     Proven { source: Box<CliError>, file: PathBuf },
@@ -147,23 +142,17 @@ diagnosed!(
 
 diagnosed!(quorate_events::Error, quorate_mirror::Error, quorate_range::ExportError, quorate_trail::Error);
 
-diagnosed!(ClientError, quorate_client::files::FileError, quorate_archive::ArchiveError);
-
-impl From<NodeClientError> for CliError {
-    fn from(error: NodeClientError) -> Self {
-        match error {
-            NodeClientError::Client(error) => error.into(),
-            NodeClientError::UnreadableAuthority(error) => error.into(),
-            error => Self::other(error),
-        }
-    }
-}
-
-impl From<BucketError> for CliError {
-    fn from(error: BucketError) -> Self {
-        Self::usage(error, "`quorate backup create --help` shows an example")
-    }
-}
+diagnosed!(
+    ClientError,
+    quorate_archive::ArchiveError,
+    quorate_archive_s3::BucketError,
+    quorate_client::files::FileError,
+    quorate_cluster::node_client::NodeClientError,
+    quorate_context::AccountError,
+    quorate_context::ContextError,
+    quorate_context::login::LoginError,
+    quorate_context::membership::SaveError,
+);
 
 impl CliError {
     fn message(exit: Exit, message: impl ToString, next: impl Into<String>) -> Self {
@@ -238,7 +227,7 @@ impl CliError {
     /// The portable evidence that the error carries and that is not kept in a file yet.
     pub(crate) fn evidence(&self) -> Option<&Evidence> {
         match self {
-            Self::Partly { source, .. } | Self::Explained { source, .. } => source.evidence(),
+            Self::Partly { source, .. } | Self::Explained { error: source, .. } => source.evidence(),
             error => error.client()?.evidence(),
         }
     }
@@ -247,16 +236,13 @@ impl CliError {
     pub(crate) fn exit(&self) -> (Exit, Option<String>) {
         let (exit, next) = match self {
             Self::Message { exit, next, .. } => return (*exit, next.clone()),
-            Self::Partly { source, next, .. } | Self::Explained { source, next, .. } => {
-                return (source.exit().0, Some(next.clone()));
-            }
+            Self::Partly { source, next, .. } => return (source.exit().0, Some(next.clone())),
+            Self::Explained { error, next, .. } => return (error.exit().0, next.clone()),
             Self::AfterChanges(source) => return source.exit(),
             Self::Proven { source, file } => return (source.exit().0, Some(evidence_advice(file))),
             Self::Diagnosed(error) => return exit_of(error.diagnose()),
             Self::Receipt { source, .. } => return exit_of(source.diagnose()),
-            Self::Policy { .. } => {
-                (Exit::Usage, "ask the sender of the file for a new one (`quorate policy export` writes it)")
-            }
+            Self::Policy { source, .. } => return exit_of(source.diagnose()),
             Self::UnknownSigners(_) => (
                 Exit::Unverified,
                 "if nodes were replaced, ask the sender to run `quorate policy membership` on this proof, and put the file that it \
@@ -275,6 +261,7 @@ impl CliError {
             Self::Partly { source, .. } | Self::Proven { source, .. } | Self::AfterChanges(source) => {
                 source.reason()
             }
+            Self::Explained { error, .. } => error.reason(),
             Self::Diagnosed(error) => error.diagnose().reason,
             Self::UnknownSigners(_) => "unknown_signers",
             Self::Io { .. } => "file",
@@ -284,16 +271,7 @@ impl CliError {
 
     /// The message with its causes, each of them once.
     pub(crate) fn full_message(&self) -> String {
-        let mut text = match self.client() {
-            Some(error) if let Some(difference) = clock_difference(error) => {
-                format!("nothing was written: {difference}")
-            }
-            // A node's message names the field itself.
-            Some(ClientError::InvalidArgument { field, message }) if message.starts_with(field.as_str()) => {
-                message.clone()
-            }
-            _ => self.to_string(),
-        };
+        let mut text = self.to_string();
         let mut cause = std::error::Error::source(self);
         while let Some(error) = cause {
             let message = error.to_string();
@@ -318,21 +296,6 @@ pub(crate) fn evidence_advice(file: &Path) -> String {
 
 fn exit_of(diagnosis: Diagnosis<'_>) -> (Exit, Option<String>) {
     (diagnosis.kind.into(), diagnosis.next)
-}
-
-/// The time until which a write is valid, which the client library adds by this machine's clock.
-const NOT_AFTER: &str = "not_after";
-
-/// How far this machine's clock is off, if a write was refused because the time it carries does not fit the cluster's.
-/// The node says in words what time it is there: the last number of microseconds.
-fn clock_difference(error: &ClientError) -> Option<String> {
-    let message = match error {
-        ClientError::Rejected(why) if why.field == NOT_AFTER => &why.message,
-        ClientError::InvalidArgument { field, message } if field == NOT_AFTER => message,
-        _ => return None,
-    };
-    let (before, _) = message.rsplit_once(" µs")?;
-    clock_skew::difference(Micros::new(before.rsplit(' ').next()?.parse().ok()?))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use quorate_client::{Policy, SignedNote, Signers, UnknownSigners};
-use quorate_context::membership::{Found, SaveError, directory_of, save_if_needed};
+use quorate_context::membership::{Found, directory_of, save_if_needed};
 
 use crate::error::CliError;
 use crate::output::text;
@@ -53,15 +53,6 @@ pub(crate) fn explain(signers: &Signers, note: &SignedNote) -> String {
 /// The error for a proof in which everything but the cosignatures has been verified.
 pub(crate) fn unknown_signers(found: &Found, proof: impl Display, unknown: &UnknownSigners) -> CliError {
     CliError::UnknownSigners(found.explain_unknown(proof, unknown))
-}
-
-impl From<SaveError> for CliError {
-    fn from(error: SaveError) -> Self {
-        match error {
-            SaveError::File(error) => error.into(),
-            error => Self::other(error),
-        }
-    }
 }
 
 /// Writes the membership file beside a new proof, unless the proof went to a pipe or a device. Returns the file's path.

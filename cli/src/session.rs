@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_admin::backup::Archives;
 use quorate_archive_s3::Location;
 use quorate_client::{
-    ApiKey, Changes, Client, ClientBuilder, Error, Ledger, LogIndex, ReadOptions, TrustStore,
+    ApiKey, Changes, Client, ClientBuilder, ConnectionFault, Error, Ledger, LogIndex, ReadOptions, TrustStore,
 };
 use quorate_context::identity::identify;
 use quorate_context::{CallOptions, Context};
@@ -19,7 +19,7 @@ use crate::error::CliError;
 use crate::output::Output;
 use crate::output::notary::Reporter;
 use crate::renewal::{explain_expiry, stay_logged_in};
-use crate::{evidence, offline, process, verbose};
+use crate::{clock_skew, evidence, offline, process, verbose};
 
 /// How often an idle command lets its client check for membership changes. The client itself asks at most once a minute.
 const MEMBERSHIP_INTERVAL: Duration = Duration::from_secs(15);
@@ -91,7 +91,10 @@ where
     let mut changes = Changes::default();
     let ended = process::block_on(async {
         let session = Session::open_as(global, key, archives).await?;
-        let ended = command(&session).await;
+        let ended = match command(&session).await {
+            Err(error) => Err(clock_skew::explain(&session.client, error).await),
+            done => done,
+        };
         changes = session.client.changes();
         // Closing would wait for the lock of the trust store a second time.
         if ended.as_ref().is_err_and(|error| error.reason() == "trust_store") {
@@ -106,9 +109,9 @@ where
 
 /// Names the certificate that may have been refused, and the context that it came from.
 fn explain(global: &Global, error: CliError) -> CliError {
-    let Some(last) = last_failure(&error) else { return error };
+    let Some(fault) = connection_fault(&error) else { return error };
     let Ok((settings, context)) = global.settings_and_context() else { return error };
-    let Some(cause) = refused_certificate(last, &settings) else { return error };
+    let Some(cause) = refused_certificate(fault, &settings) else { return error };
     let of_context = context.filter(|_| global.cacert.is_none() || global.cert.is_none());
     let of_context = of_context.map_or_else(String::new, |name| format!(" (context {name} is in use)"));
     let advice = format!(
@@ -116,32 +119,34 @@ fn explain(global: &Global, error: CliError) -> CliError {
          operator commands{of_context}"
     );
     let next = error.exit().1.map_or_else(|| advice.clone(), |next| format!("{next}; {advice}"));
-    CliError::Explained { source: Box::new(error), cause, next }
+    let message = format!("{}; {cause}", error.full_message());
+    CliError::Explained { error: Box::new(error), message, next: Some(next) }
 }
 
-/// How the last attempt failed, if no node answered.
-fn last_failure(error: &CliError) -> Option<&str> {
+/// What was wrong with the last connection, if no node answered.
+fn connection_fault(error: &CliError) -> Option<ConnectionFault> {
     match error {
-        CliError::Partly { source, .. } => last_failure(source),
+        CliError::Partly { source, .. } => connection_fault(source),
         error => match error.client()? {
-            Error::Unavailable { last, .. } => Some(last),
+            Error::Unavailable { fault, .. } => *fault,
             _ => None,
         },
     }
 }
 
-/// What a failed connection has to do with certificates. A node that refuses one just ends the connection.
-fn refused_certificate(last: &str, settings: &Context) -> Option<String> {
-    if ["UnknownIssuer", "BadSignature"].iter().any(|reason| last.contains(reason)) {
-        let file = settings.cacert.as_ref()?.display();
-        return Some(format!("the node's certificate was not issued by the authority in {file}"));
+/// Which of the files in the settings may have caused this fault.
+fn refused_certificate(fault: ConnectionFault, settings: &Context) -> Option<String> {
+    match fault {
+        ConnectionFault::OtherAuthority => {
+            let file = settings.cacert.as_ref()?.display();
+            Some(format!("the node's certificate was not issued by the authority in {file}"))
+        }
+        ConnectionFault::Ended => {
+            let file = settings.cert.as_ref()?.display();
+            Some(format!("nodes that refuse the client certificate {file} end the connection like this"))
+        }
+        ConnectionFault::CertificateNotValidYet | ConnectionFault::CertificateExpired => None,
     }
-    // Which of these it is depends on how far the request had come.
-    let ends =
-        ["transport error", "fatal alert", "operation was canceled", "connection reset", "broken pipe"];
-    let ended = ends.iter().any(|words| last.contains(words));
-    let file = settings.cert.as_ref().filter(|_| ended)?.display();
-    Some(format!("nodes that refuse the client certificate {file} end the connection like this"))
 }
 
 impl Session {
@@ -316,12 +321,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_write_of_unknown_outcome_has_a_last_failure_too() {
-        let last = "https://a:1: transport error".to_owned();
-        let client = Error::Unavailable { outcome: Outcome::Unknown, attempts: 1, last: last.clone() };
+    fn a_write_of_unknown_outcome_has_a_connection_fault_too() {
+        let fault = Some(ConnectionFault::Ended);
+        let client =
+            Error::Unavailable { outcome: Outcome::Unknown, attempts: 1, last: String::new(), fault };
         let (source, done, next) = (Box::new(client.into()), String::new(), String::new());
-        assert_eq!(last_failure(&CliError::Partly { done, source, next }), Some(last.as_str()));
-        assert_eq!(last_failure(&CliError::other("else")), None);
+        assert_eq!(connection_fault(&CliError::Partly { done, source, next }), fault);
+        assert_eq!(connection_fault(&CliError::other("else")), None);
     }
 
     #[test]
@@ -331,12 +337,10 @@ mod tests {
             cert: Some("own/operator.crt".into()),
             ..Context::default()
         };
-        let cause = |last: &str| refused_certificate(last, &settings).unwrap_or_default();
-        assert!(cause("https://a:1: invalid peer certificate: UnknownIssuer").contains("own/authority.crt"));
-        for ended in ["transport error", "operation was canceled"] {
-            assert!(cause(&format!("https://a:1: {ended}")).contains("own/operator.crt"));
-        }
-        assert_eq!(cause("https://a:1: Connection refused (os error 111)"), "");
-        assert_eq!(refused_certificate("https://a:1: transport error", &Context::default()), None);
+        let cause = |fault| refused_certificate(fault, &settings).unwrap_or_default();
+        assert!(cause(ConnectionFault::OtherAuthority).contains("own/authority.crt"));
+        assert!(cause(ConnectionFault::Ended).contains("own/operator.crt"));
+        assert_eq!(cause(ConnectionFault::CertificateExpired), "");
+        assert_eq!(refused_certificate(ConnectionFault::Ended, &Context::default()), None);
     }
 }

@@ -3,12 +3,9 @@
 use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 
 use crate::error::{
-    AMENDMENT_REQUIRED, DROPPED, Distrust, Error, MISSING_FROM_ARCHIVE, Outcome, ROTATED, Rejection, SEALED,
-    SIGNATURE_REQUIRED,
+    AMENDMENT_REQUIRED, ConnectionFault, DROPPED, Distrust, Error, MISSING_FROM_ARCHIVE, Outcome, ROTATED,
+    Rejection, SEALED, SIGNATURE_REQUIRED,
 };
-
-/// The time until which a write is valid, which the client sets by this machine's clock.
-const NOT_AFTER: &str = "not_after";
 
 const LEDGERS: &str = "`quorate ledger list` lists the ledgers; `quorate ledger create NAME` creates one";
 const CLOCKS: &str = "`quorate doctor` compares this machine's clock with those of the nodes; set the one that is \
@@ -17,7 +14,8 @@ const CLOCKS: &str = "`quorate doctor` compares this machine's clock with those 
 impl Diagnose for Error {
     fn diagnose(&self) -> Diagnosis<'_> {
         let diagnosis = match self {
-            Self::Unavailable { outcome, last, .. } => unavailable(*outcome, last),
+            Self::Unavailable { outcome, fault, .. } => unavailable(*outcome, *fault),
+            Self::Rejected(why) if self.is_about_clock() => Kind::Conflict.advise(CLOCKS).because(&why.reason),
             Self::Rejected(why) => rejected(why).because(&why.reason),
             Self::Frozen { .. } => Kind::Frozen.advise(
                 "this ledger can still be read and verified; `quorate ledger list` shows which ledgers accept writes",
@@ -25,15 +23,14 @@ impl Diagnose for Error {
             Self::IdempotencyKeyReused { .. } => Kind::Conflict
                 .advise("`quorate tx --idempotency-key KEY` shows the transaction that the key belongs to")
                 .because("idempotency_key_reused"),
-            Self::InvalidArgument { field, .. } if field == NOT_AFTER => {
+            Self::InvalidArgument { .. } if self.is_about_clock() => {
                 Kind::Invalid.advise(CLOCKS).because("invalid_argument")
             }
             Self::InvalidArgument { .. } => Kind::Invalid.diagnosis().because("invalid_argument"),
             Self::NotFound { reason, .. } => not_found(reason),
-            Self::Denied { message } if message.contains("`quorate hardening ") => {
-                Kind::Denied.diagnosis().because(self.denial().unwrap_or_default())
-            }
-            Self::Denied { .. } => denied(self.denial().unwrap_or_default()),
+            // No role helps a key whose signature a hardened cluster does not accept. The node's message says what does.
+            Self::Denied { reason, field, .. } if field == "signature" => Kind::Denied.diagnosis().because(reason),
+            Self::Denied { reason, .. } => denied(reason),
             Self::Server { .. } => Kind::Failed
                 .advise("`quorate status` shows the state of each node; the node's log says more")
                 .because("node_failed"),
@@ -50,19 +47,19 @@ impl Diagnose for Error {
     }
 }
 
-fn unavailable(outcome: Outcome, last: &str) -> Diagnosis<'static> {
-    let next = match outcome {
-        _ if last.contains("certificate not valid yet") => {
+fn unavailable(outcome: Outcome, fault: Option<ConnectionFault>) -> Diagnosis<'static> {
+    let next = match (fault, outcome) {
+        (Some(ConnectionFault::CertificateNotValidYet), _) => {
             "correct the clock of this machine: according to it, the nodes' certificates are not valid yet"
         }
-        _ if last.contains("certificate expired") => {
+        (Some(ConnectionFault::CertificateExpired), _) => {
             "if the clock of this machine is right, the nodes' certificates have to be renewed \
              (docs/operations/runbook/certificate-expired.md)"
         }
-        Outcome::Unknown => {
+        (_, Outcome::Unknown) => {
             "`quorate status` shows which nodes respond; then repeat the command with the same --idempotency-key"
         }
-        Outcome::NotDone => "`quorate status` shows which nodes respond; repeating the command is safe",
+        (_, Outcome::NotDone) => "`quorate status` shows which nodes respond; repeating the command is safe",
     };
     match outcome {
         Outcome::Unknown => Kind::Unavailable.advise(next).because("outcome_unknown"),
@@ -96,7 +93,6 @@ fn rejected(why: &Rejection) -> Diagnosis<'static> {
         "freeze_changed" => {
             Kind::Conflict.advise("`quorate ledger show NAME` shows its current state; review it before you retry")
         }
-        _ if why.field == NOT_AFTER => Kind::Conflict.advise(CLOCKS),
         _ => Kind::Conflict.diagnosis(),
     }
 }

@@ -24,6 +24,8 @@ pub enum Error {
         attempts: u32,
         /// Why the last attempt failed.
         last: String,
+        /// What was wrong with the connection of that attempt, if it is known.
+        fault: Option<ConnectionFault>,
     },
     /// The cluster rejected the request, on all replicas alike. Nothing was written. Calls on a dropped ledger fail
     /// like this too ([`Error::is_dropped`]), and with the reason `archive_unreadable` if its archive cannot be read.
@@ -46,7 +48,7 @@ pub enum Error {
         index: LogIndex,
     },
     /// An argument of the call is invalid.
-    #[error("{field}: {message}")]
+    #[error("{}", naming(field, message))]
     InvalidArgument {
         /// The argument, such as `writes[2].put.key`.
         field: String,
@@ -61,10 +63,15 @@ pub enum Error {
         /// The replica's explanation.
         message: String,
     },
-    /// This caller is not allowed to do that. [`Error::denial`] says why in a word.
-    #[error("not allowed: {message}")]
+    /// This caller is not allowed to do that.
+    #[error("not allowed: {reason}: {message}")]
     Denied {
-        /// The reason, a colon, and the replica's explanation.
+        /// A stable word: `unauthenticated` if the cluster does not know who is calling, `not_permitted` if it does,
+        /// `operator_only`, or another reason of the replica's.
+        reason: String,
+        /// The part of the request that it is about; may be empty.
+        field: String,
+        /// The replica's explanation.
         message: String,
     },
     /// A replica failed to serve the call, and trying again will not help.
@@ -130,6 +137,19 @@ impl fmt::Display for Outcome {
             Self::NotDone => "nothing was done",
         })
     }
+}
+
+/// Why a connection to a replica failed, as far as certificates can be the cause.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ConnectionFault {
+    /// The replica's certificate was not issued by the authority that this client trusts.
+    OtherAuthority,
+    /// The replica's certificate is not valid yet, by this machine's clock.
+    CertificateNotValidYet,
+    /// The replica's certificate has expired, by this machine's clock.
+    CertificateExpired,
+    /// The other side ended the connection without a response, as a replica does that refuses the client's certificate.
+    Ended,
 }
 
 /// Why the cluster rejected a request.
@@ -296,8 +316,7 @@ pub enum ConfigError {
     },
 }
 
-/// The reason of a denial for which the replica, or whoever is on the way to it, names none.
-const DENIED: &str = "denied";
+const NOT_AFTER: &str = "not_after";
 
 pub(crate) const DROPPED: &str = "ledger_dropped";
 pub(crate) const MISSING_FROM_ARCHIVE: &str = "archive_lacks_value";
@@ -406,41 +425,52 @@ impl Error {
         matches!(self, Self::Untrusted { .. })
     }
 
-    /// Why the caller is not allowed to do that, as a stable word: `unauthenticated` if the cluster does not know who is
-    /// calling, `not_permitted` if it does, `operator_only`, or another reason of the replica's.
+    /// The reason of a [denial](Self::Denied).
     #[must_use]
     pub fn denial(&self) -> Option<&str> {
         match self {
-            Self::Denied { message } => Some(message.split_once(": ").map_or(DENIED, |(reason, _)| reason)),
+            Self::Denied { reason, .. } => Some(reason),
             _ => None,
         }
     }
 
-    /// A replica does not allow the call.
-    pub(crate) fn denied(reason: &str, message: &str) -> Self {
-        let reason = if reason.is_empty() { DENIED } else { reason };
-        Self::Denied { message: format!("{reason}: {message}") }
+    /// A denial that is about no particular field.
+    pub fn denied(reason: &str, message: &str) -> Self {
+        Self::Denied { reason: reason.to_owned(), field: String::new(), message: message.to_owned() }
+    }
+
+    /// No result arrived in time, for a cause other than a connection. `last` says which.
+    pub const fn unavailable(outcome: Outcome, attempts: u32, last: String) -> Self {
+        Self::Unavailable { outcome, attempts, last, fault: None }
+    }
+
+    /// Whether the time until which a write is valid does not fit the cluster's. The client sets it by this machine's clock.
+    pub fn is_about_clock(&self) -> bool {
+        match self {
+            Self::Rejected(why) => why.field == NOT_AFTER,
+            Self::InvalidArgument { field, .. } => field == NOT_AFTER,
+            _ => false,
+        }
     }
 
     /// The same error for a call that changes nothing, although the leader answers it.
-    pub(crate) fn of_read(self) -> Self {
-        match self {
-            Self::Unavailable { attempts, last, .. } => {
-                Self::Unavailable { outcome: Outcome::NotDone, attempts, last }
-            }
-            error => error,
+    #[must_use]
+    pub fn of_read(mut self) -> Self {
+        if let Self::Unavailable { outcome, .. } = &mut self {
+            *outcome = Outcome::NotDone;
         }
+        self
     }
 
     /// The same error for a step after the cluster has acknowledged a change, where it must not say that nothing was done.
     pub(crate) fn after_change(self) -> Self {
-        let (attempts, last) = match self {
-            Self::Unavailable { attempts, last, .. } => (attempts, last),
-            Self::TrustStore(_) | Self::NotAgreed { .. } => (1, self.to_string()),
-            _ if self.is_dropped() => (1, self.to_string()),
+        let (attempts, last, fault) = match self {
+            Self::Unavailable { attempts, last, fault, .. } => (attempts, last, fault),
+            Self::TrustStore(_) | Self::NotAgreed { .. } => (1, self.to_string(), None),
+            _ if self.is_dropped() => (1, self.to_string(), None),
             _ => return self,
         };
-        Self::Unavailable { outcome: Outcome::Unknown, attempts, last }
+        Self::Unavailable { outcome: Outcome::Unknown, attempts, last, fault }
     }
 
     /// Whether a note lacks signatures that the policy requires.
@@ -482,6 +512,11 @@ impl Error {
     pub(crate) fn invalid(field: impl Into<String>, message: impl Into<String>) -> Self {
         Self::InvalidArgument { field: field.into(), message: message.into() }
     }
+}
+
+/// A node's message names the field itself.
+fn naming(field: &str, message: &str) -> String {
+    if message.starts_with(field) { message.to_owned() } else { format!("{field}: {message}") }
 }
 
 fn evidence_hint(evidence: Option<&Evidence>) -> &'static str {

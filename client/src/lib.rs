@@ -141,7 +141,9 @@ pub use calls::{Failover, Relay, RelayTarget};
 pub use calls::{FreezeChange, Rotation};
 pub use changes::Changes;
 pub use client::Client;
-pub use error::{ConfigError, Distrust, Error, FailedPrecondition, Outcome, Rejection, TrustError};
+pub use error::{
+    ConfigError, ConnectionFault, Distrust, Error, FailedPrecondition, Outcome, Rejection, TrustError,
+};
 pub use evidence_dir::EvidenceDir;
 pub use expiry::ExpiringCredential;
 pub use ledger::Ledger;

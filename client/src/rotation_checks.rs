@@ -93,7 +93,7 @@ impl RotationCheck {
         tokio::time::timeout(limit, self.0.changed()).await.ok();
         self.0.borrow().clone().unwrap_or_else(|| {
             let last = "no node showed in time whether the ledger was rotated".to_owned();
-            Err(Error::Unavailable { outcome: Outcome::NotDone, attempts: 1, last })
+            Err(Error::unavailable(Outcome::NotDone, 1, last))
         })
     }
 

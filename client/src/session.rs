@@ -368,8 +368,10 @@ impl Session {
             Some(smaller) = self.once_quorum_shrinks(request) => (smaller, true),
         };
         replicas.call_as(&self.identity, &smaller, self.deadline, wait).await.map_err(|error| match error {
-            Error::Unavailable { attempts, last, .. } if was_in_flight && R::ROUTE == Route::Leader => {
-                Error::Unavailable { outcome: Outcome::Unknown, attempts, last }
+            Error::Unavailable { attempts, last, fault, .. }
+                if was_in_flight && R::ROUTE == Route::Leader =>
+            {
+                Error::Unavailable { outcome: Outcome::Unknown, attempts, last, fault }
             }
             error => error,
         })

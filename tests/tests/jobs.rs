@@ -38,7 +38,8 @@ async fn write(client: &Client) -> Result<(), Error> {
 
 #[track_caller]
 fn denied<T: std::fmt::Debug>(result: Result<T, Error>, words: &str) {
-    let Err(Error::Denied { message }) = &result else { panic!("{words}: {result:?}") };
+    let Err(denial @ Error::Denied { .. }) = &result else { panic!("{words}: {result:?}") };
+    let message = denial.to_string();
     assert!(message.contains(words), "{words} is not in: {message}");
 }
 

@@ -12,6 +12,7 @@ use std::{
 
 use object_store::{PutMode, path::Path};
 use quorate_archive::{ArchiveError, Item, MANIFEST, Seekable, Storage, UNFINISHED};
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 
 use crate::{
     aws::Connection,
@@ -29,6 +30,12 @@ const LEASE_SECONDS: u64 = 40;
 pub struct BucketError {
     bucket: String,
     reason: String,
+}
+
+impl Diagnose for BucketError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        Kind::Config.advise("`quorate backup create --help` shows an example")
+    }
 }
 
 /// All objects of a bucket with a common prefix. Clones share the connection and the lock.

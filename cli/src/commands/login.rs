@@ -9,8 +9,8 @@ use quorate_base::time::clock;
 use quorate_client::files::{check_room, create_directory, read_text};
 use quorate_client::{ApiKey, Hash};
 use quorate_context::identity::{keep, key_in_use, parse};
-use quorate_context::login::{LoginError, TokenLogin};
-use quorate_context::{Account, AccountError, Context, Contexts, contexts_file, variables};
+use quorate_context::login::TokenLogin;
+use quorate_context::{Account, Context, Contexts, contexts_file, variables};
 use serde::Serialize;
 use zeroize::Zeroizing;
 
@@ -210,42 +210,6 @@ fn read_key() -> Result<Zeroizing<String>, CliError> {
     let terminal = Term::stderr();
     let typed = terminal.write_str("API key: ").and_then(|()| terminal.read_secure_line());
     typed.map(Zeroizing::new).map_err(CliError::io("read from", "the terminal"))
-}
-
-impl From<AccountError> for CliError {
-    fn from(error: AccountError) -> Self {
-        match error {
-            AccountError::Client(error) => error.into(),
-            AccountError::Record(error) => Self::other(error),
-            AccountError::UnknownKey(_) | AccountError::Revoked(_) | AccountError::Expired(_) => {
-                Self::usage(error, "an administrator can create a new one: `quorate access key NAME`")
-            }
-        }
-    }
-}
-
-impl From<LoginError> for CliError {
-    fn from(error: LoginError) -> Self {
-        let next = match error {
-            LoginError::Context(error) => return error.into(),
-            LoginError::Client(error) => return error.into(),
-            LoginError::Malformed(_) => "give the token file or variable that the CI system provides",
-            LoginError::GitHub(_) => "the job needs `permissions: { id-token: write }`",
-            LoginError::Command(_) => {
-                "run the command by itself, with AUDIENCE set; it must print only the token"
-            }
-            LoginError::Provider { .. } => {
-                "try again; docs/operations/sso.md lists what the provider must allow"
-            }
-            LoginError::NoNewToken | LoginError::State(_) => "log in again with a new token",
-            LoginError::Foreign(_) | LoginError::OtherCluster(_) | LoginError::Locked => "log in again",
-            LoginError::TokenUsed => "restart the job to get a new token from the CI system",
-            LoginError::NotAccepted => {
-                "an administrator sees which (`quorate access issuer list`); docs/operations/jobs.md explains it"
-            }
-        };
-        Self::usage(error, next)
-    }
 }
 
 /// The name of the context in use. Without one, a context is made of the given settings, named after the cluster.

@@ -1,6 +1,8 @@
 //! The exit codes, reasons and advice of errors.
 
-use quorate_client::{ConfigError, Distrust, FailedPrecondition, LogIndex, Outcome, Rejection, TrustError};
+use quorate_client::{
+    ConfigError, ConnectionFault, Distrust, FailedPrecondition, LogIndex, Outcome, Rejection, TrustError,
+};
 
 use super::*;
 
@@ -33,7 +35,7 @@ fn client_advice(error: &ClientError) -> (Exit, String) {
 }
 
 fn unavailable(outcome: Outcome) -> ClientError {
-    ClientError::Unavailable { outcome, attempts: 3, last: "refused".into() }
+    ClientError::unavailable(outcome, 3, "refused".into())
 }
 
 fn rejected(reason: &str, precondition: Option<FailedPrecondition>) -> ClientError {
@@ -84,7 +86,7 @@ fn every_error_of_the_client_has_its_code() {
         (not_found("unknown_ledger"), 4),
         (not_found("index_beyond_end"), 4),
         (not_found("unknown_request"), 4),
-        (ClientError::Denied { message: String::new() }, 1),
+        (ClientError::denied("denied", ""), 1),
         (server, 1),
         (untrusted(Distrust::Missing { part: "the checkpoint" }), 10),
         (not_agreed, 3),
@@ -98,7 +100,7 @@ fn every_error_of_the_client_has_its_code() {
 
 #[test]
 fn programs_can_tell_errors_apart_that_have_one_code() {
-    let denied = |message: &str| ClientError::Denied { message: message.to_owned() };
+    let denied = |reason| ClientError::denied(reason, "why");
     for (error, reason) in [
         (rejected("precondition_failed", None), "precondition_failed"),
         (rejected("ledger_exists", None), "ledger_exists"),
@@ -109,9 +111,9 @@ fn programs_can_tell_errors_apart_that_have_one_code() {
         (ClientError::Frozen { message: String::new() }, "ledger_frozen"),
         (untrusted(Distrust::Missing { part: "the checkpoint" }), "unverified"),
         (ConfigError::Missing { setting: "policy", help: "give one" }.into(), "usage"),
-        (denied("operator_only: Members is for operators: show the certificate of one"), "operator_only"),
-        (denied("not_permitted: ci may not do this"), "not_permitted"),
-        (denied(""), "denied"),
+        (denied("operator_only"), "operator_only"),
+        (denied("not_permitted"), "not_permitted"),
+        (denied("denied"), "denied"),
     ] {
         let partly = |source| CliError::Partly { done: "a".into(), next: "b".into(), source };
         assert_eq!(CliError::from(error.clone()).reason(), reason, "{error}");
@@ -135,40 +137,26 @@ fn who_lacks_a_certificate_is_told_where_it_is() {
         ("unauthenticated", "quorate login"),
         ("not_permitted", "quorate access grant"),
     ] {
-        let message = format!("{reason}: why");
-        assert!(client_advice(&ClientError::Denied { message }).1.contains(help), "{reason}");
+        assert!(client_advice(&ClientError::denied(reason, "why")).1.contains(help), "{reason}");
     }
 }
 
 #[test]
-fn a_wrong_clock_is_named_instead_of_times_that_nobody_gave() {
-    let time = Micros::new(1_700_000_000_000_000);
-    let late = format!("the request was valid until 3 µs and reached the log at {time} µs: send it again");
-    let early = format!("not_after 9 µs is more than 5 µs after the block's time {time} µs: choose another");
-    let field = || NOT_AFTER.to_owned();
-    let rejection =
-        Rejection { reason: "too_late".into(), message: late, field: field(), precondition: None };
-    for (error, code) in [
-        (ClientError::Rejected(Box::new(rejection)), 1),
-        (ClientError::InvalidArgument { field: field(), message: early }, 2),
-    ] {
-        let error = CliError::from(error);
-        let (exit, next) = error.exit();
-        assert!(error.full_message().contains("clock of this machine"), "{}", error.full_message());
-        assert!(error.full_message().contains("the cluster's 2023-11-14T22:13:20Z"));
-        assert_eq!(exit.code(), code);
-        assert!(next.unwrap().contains("quorate doctor"));
-    }
-    let other = ClientError::InvalidArgument { field: field(), message: "0 is missing".into() };
-    assert_eq!(CliError::from(other).full_message(), "not_after: 0 is missing");
+fn no_role_is_suggested_for_a_key_that_may_not_sign() {
+    let reason = "not_permitted".to_owned();
+    let error = ClientError::Denied { reason, field: "signature".into(), message: String::new() };
+    assert_eq!(client_advice(&error), (Exit::Error, String::new()));
 }
 
 #[test]
 fn a_certificate_out_of_its_time_leads_to_the_clock() {
-    for last in ["certificate not valid yet: verification time 1", "certificate expired: verification time 9"]
-    {
-        let last = format!("https://a:1: invalid peer certificate: {last} (UNIX)");
-        let error = ClientError::Unavailable { outcome: Outcome::NotDone, attempts: 1, last };
+    for fault in [ConnectionFault::CertificateNotValidYet, ConnectionFault::CertificateExpired] {
+        let error = ClientError::Unavailable {
+            outcome: Outcome::NotDone,
+            attempts: 1,
+            last: String::new(),
+            fault: Some(fault),
+        };
         assert!(client_advice(&error).1.contains("the clock of this machine"));
     }
 }

@@ -1,6 +1,7 @@
 //! Looks up the owner of a key in `_system`, with verified reads.
 
 use quorate_client::{Client, Hash, Login, Micros, ReadOptions};
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_core::name::LedgerName;
 use quorate_core::system::access::{CredentialRecord, Grant, PrincipalRecord, credential_key, principal_key};
 
@@ -29,6 +30,18 @@ pub enum AccountError {
     Record(#[from] prost::DecodeError),
     #[error(transparent)]
     Client(#[from] quorate_client::Error),
+}
+
+impl Diagnose for AccountError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::Client(error) => error.diagnose(),
+            Self::Record(_) => Kind::Failed.diagnosis(),
+            Self::UnknownKey(_) | Self::Revoked(_) | Self::Expired(_) => {
+                Kind::Config.advise("an administrator can create a new one: `quorate access key NAME`")
+            }
+        }
+    }
 }
 
 impl Account {

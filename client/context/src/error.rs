@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use quorate_client::ApiKeyError;
 use quorate_client::files::FileError;
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_core::policy::PolicyFileError;
 
 /// The settings cannot be loaded, saved or used.
@@ -55,6 +56,64 @@ pub enum ContextError {
     PoliciesDiffer { first: PathBuf, other: PathBuf },
 }
 
+impl Diagnose for ContextError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        let next: &str = match self {
+            Self::File(error) => return error.diagnose(),
+            Self::Client(error) => return error.diagnose(),
+            Self::Policy { source, .. } => return source.diagnose(),
+            Self::Encode(_) => return Kind::Failed.diagnosis(),
+            Self::Forbidden { .. } => {
+                return Kind::Failed.advise(
+                    "set HOME to a directory of yours, or QUORATE_CONFIG to a file that you can read",
+                );
+            }
+            Self::NoHome(UserDirectory::Contexts) => "set QUORATE_CONFIG to a file, or set HOME",
+            Self::NoHome(UserDirectory::Trust) => "give --trust-dir DIR (or QUORATE_TRUST_DIR), or set HOME",
+            Self::NoHome(UserDirectory::DevCluster) => "give --dir DIR, or set HOME",
+            Self::NoHome(UserDirectory::Copies) => "give --database FILE, or set HOME",
+            Self::EmptyVariable { .. } | Self::InvalidVariable { .. } => {
+                "give the variable a valid value, or unset it"
+            }
+            Self::Malformed { .. } => "correct the file, or move it away and use `quorate dev` or flags",
+            Self::Unknown { known, .. } if known.is_empty() => {
+                "`quorate dev` creates one, and `quorate context add` saves one"
+            }
+            Self::Unknown { .. } => "`quorate context list` lists them",
+            Self::InvalidName(_) => "choose a name such as prod",
+            Self::Exists(name) => {
+                &format!("choose another name, or remove it first: `quorate context remove {name}`")
+            }
+            Self::NoEndpoints => {
+                "`quorate dev` starts a cluster on this machine; for another one, give --endpoints (QUORATE_ENDPOINTS), \
+                 --policy and --cacert"
+            }
+            Self::Unencrypted { .. } => {
+                "write https://HOST:PORT; or give --plaintext on a network that you trust"
+            }
+            Self::NoCaCertificate => {
+                "give --cacert FILE (or QUORATE_CACERT): `quorate init` and `quorate dev` write it to client/authority.crt"
+            }
+            Self::IncompleteCertificate => {
+                "give both --cert and --cert-key: `quorate init` and `quorate dev` write them to the operator directory"
+            }
+            Self::ApiKey { .. } => {
+                "copy the whole text that `quorate access add` printed; an administrator can create a new key with `quorate \
+                 access key`"
+            }
+            Self::NoPolicy => {
+                "give --policy FILE (or QUORATE_POLICY, or a context): `quorate init` and `quorate dev` write one, and \
+                 `quorate policy export` prints it on a machine that has one"
+            }
+            Self::EmptyPolicyPath => {
+                "name a policy file with --policy (or QUORATE_POLICY), or leave it out to use the context's"
+            }
+            Self::PoliciesDiffer { .. } => "give policies of one cluster only, all from the same time",
+        };
+        Kind::Config.advise(next)
+    }
+}
+
 fn list_known(names: &[String]) -> String {
     if names.is_empty() { String::new() } else { format!("; known: {}", names.join(", ")) }
 }
@@ -91,5 +150,40 @@ impl fmt::Display for UserDirectory {
             Self::DevCluster => "the cluster",
             Self::Copies => "the copy of the ledger",
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Context, identity, policy_files};
+
+    fn advice(error: &ContextError) -> String {
+        let diagnosis = error.diagnose();
+        assert_eq!(diagnosis.kind, Kind::Config, "{error}");
+        diagnosis.next.unwrap()
+    }
+
+    #[test]
+    fn no_policy_says_where_to_get_one() {
+        assert!(advice(&policy_files::load(&[]).unwrap_err()).contains("--policy FILE"));
+    }
+
+    #[test]
+    fn without_endpoints_the_error_says_how_to_get_a_cluster() {
+        assert!(advice(&Context::default().connect().unwrap_err()).contains("quorate dev"));
+    }
+
+    #[test]
+    fn an_unencrypted_endpoint_names_the_flag() {
+        let context = Context { endpoints: vec!["http://a:1".to_owned()], ..Context::default() };
+        assert!(advice(&context.connect().unwrap_err()).contains("--plaintext"));
+    }
+
+    #[test]
+    fn an_invalid_api_key_says_where_to_get_one() {
+        assert!(
+            advice(&identity::parse("secret", "QUORATE_API_KEY").unwrap_err()).contains("quorate access add")
+        );
     }
 }

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_client::files::{FileError, publish};
 use quorate_client::{ClusterOrigin, MembershipFile, MembershipFileError, Policy, Signers, UnknownSigners};
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_core::name::Origin;
 use quorate_core::system::epochs::membership_file_name;
 
@@ -99,6 +100,15 @@ pub enum SaveError {
     /// The file would exceed its limits.
     #[error("{}: {}", .0.display(), .1)]
     TooLarge(PathBuf, MembershipFileError),
+}
+
+impl Diagnose for SaveError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::File(error) => error.diagnose(),
+            Self::NotRegular(_) | Self::TooLarge(..) => Kind::Failed.diagnosis(),
+        }
+    }
 }
 
 /// Adds `new` to the membership file in a directory, and returns that file's path and contents.

@@ -74,7 +74,7 @@ fn exception(py: Python<'_>, error: &Error) -> PyResult<PyErr> {
 /// Names the class and sets its fields.
 fn describe(error: &Error, fields: &Bound<'_, PyDict>) -> PyResult<&'static str> {
     Ok(match error {
-        Error::Unavailable { outcome, attempts, last } => {
+        Error::Unavailable { outcome, attempts, last, .. } => {
             fields.set_item("outcome_unknown", *outcome == Outcome::Unknown)?;
             fields.set_item("attempts", attempts)?;
             fields.set_item("last", last)?;

@@ -275,7 +275,7 @@ mod tests {
 
     fn silent(endpoint: &str) -> (String, Result<Status, Error>) {
         let last = "refused".to_owned();
-        (endpoint.to_owned(), Err(Error::Unavailable { outcome: Outcome::NotDone, attempts: 1, last }))
+        (endpoint.to_owned(), Err(Error::unavailable(Outcome::NotDone, 1, last)))
     }
 
     #[test]

@@ -171,7 +171,7 @@ impl<T> LogReader<T> {
             Ok(Some(Err(failure))) => self.broke(failure).map(|()| Vec::new()),
             Ok(None) | Err(_) => {
                 let message = format!("{}: the stream ended early", replica.endpoint());
-                self.broke(Failure::TryAgain { message, no_effect: true }).map(|()| Vec::new())
+                self.broke(Failure::try_again(message, true)).map(|()| Vec::new())
             }
         }
     }

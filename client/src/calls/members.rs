@@ -64,7 +64,7 @@ impl Admin {
                 Err(refusal) if refusal.needs_signature() => {
                     self.0.hardening().await?;
                     let last = "the cluster did not prove in time that it is hardened: invite again, with a new secret".to_owned();
-                    Err(Error::Unavailable { outcome: Outcome::NotDone, attempts: 1, last })
+                    Err(Error::unavailable(Outcome::NotDone, 1, last))
                 }
                 invited => Ok(Invited { hardened: false, ..invited? }),
             };

@@ -55,7 +55,7 @@ impl Client {
             Survey::Pending(record) => Ok(Some(record)),
             Survey::Undecided(last) => {
                 let last = format!("no node proves whether the cluster was restored: {last}");
-                Err(Error::Unavailable { outcome: Outcome::NotDone, attempts: 2, last })
+                Err(Error::unavailable(Outcome::NotDone, 2, last))
             }
         }
     }

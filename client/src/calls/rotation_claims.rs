@@ -59,7 +59,7 @@ impl Poll {
                 "a node reports that {} was rotated, but no majority confirms or denies it",
                 self.ledger
             );
-            return Err(Error::Unavailable { outcome: Outcome::NotDone, attempts: 1, last });
+            return Err(Error::unavailable(Outcome::NotDone, 1, last));
         }
         // An ordinary call also waits for a node to return, and for a login to be renewed.
         if rotated > 0 || (unrotated == 0 && self.clone().claim_of(None).await?) {

@@ -90,7 +90,7 @@ impl Client {
         let last =
             "the signed change is not in `_system`: other changes came first, or the leader withholds it"
                 .to_owned();
-        Err(Error::Unavailable { outcome: Outcome::Unknown, attempts: ATTEMPTS, last })
+        Err(Error::unavailable(Outcome::Unknown, ATTEMPTS, last))
     }
 }
 

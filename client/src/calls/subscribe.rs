@@ -478,5 +478,5 @@ impl FeedReader {
 }
 
 fn try_again(source: &Source, what: &str) -> Failure {
-    Failure::TryAgain { message: format!("{}: {what}", source.replica.endpoint()), no_effect: true }
+    Failure::try_again(format!("{}: {what}", source.replica.endpoint()), true)
 }

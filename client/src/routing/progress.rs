@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_base::service::Backoff;
 use quorate_core::position::NodeId;
 
-use crate::error::{Error, Outcome};
+use crate::error::{ConnectionFault, Error, Outcome};
 use crate::random;
 use crate::transport::{Failure, Replica, Route};
 
@@ -59,6 +59,8 @@ pub(super) struct Progress {
     broken: usize,
     outcome: Outcome,
     last: String,
+    /// What was wrong with the connection of the attempt that `last` describes.
+    fault: Option<ConnectionFault>,
     /// Whose cosignatures were missing, as reported by a replica. More useful than the last failure.
     uncertified: Option<String>,
     /// The position of the leader that a replica last named.
@@ -79,6 +81,7 @@ impl Progress {
             broken: 0,
             outcome: Outcome::NotDone,
             last: String::new(),
+            fault: None,
             uncertified: None,
             named_leader: None,
             unavailable: Vec::new(),
@@ -100,7 +103,7 @@ impl Progress {
     /// A write is no longer waited for where it was sent: another replica leads by now.
     pub(super) fn leave(&mut self, position: usize) {
         let endpoint = self.asked.last().map_or("", |asked| asked.replica.endpoint().as_ref());
-        self.last = format!("{endpoint}: no answer, and another node leads by now");
+        self.report(format!("{endpoint}: no answer, and another node leads by now"), None);
         self.outcome = Outcome::Unknown;
         self.tried.push(position);
         self.end(position);
@@ -155,7 +158,7 @@ impl Progress {
     pub(super) fn note_drop_in_doubt(&mut self, failure: &Failure) -> bool {
         match failure {
             Failure::Final(error) if error.is_dropped() && self.outcome == Outcome::Unknown => {
-                self.last = error.to_string();
+                self.report(error.to_string(), None);
                 true
             }
             _ => false,
@@ -173,20 +176,20 @@ impl Progress {
         replicas: usize,
         is_telling: bool,
     ) -> Result<Option<NodeId>, Error> {
-        let (message, has_no_effect) = match failure {
+        let (message, has_no_effect, fault) = match failure {
             Failure::Final(error) => return Err(error),
             Failure::Broken(error) => {
                 self.broken = self.broken.saturating_add(1);
                 if self.broken >= replicas {
                     return Err(error);
                 }
-                (error.to_string(), false)
+                (error.to_string(), false, None)
             }
-            Failure::Busy { message } => (message, true),
-            Failure::TryAgain { message, no_effect } => (message, no_effect),
+            Failure::Busy { message } => (message, true, None),
+            Failure::TryAgain { message, no_effect, fault } => (message, no_effect, fault),
             Failure::Uncertified { message, no_effect, .. } => {
                 self.uncertified = Some(message.clone());
-                (message, no_effect)
+                (message, no_effect, None)
             }
             Failure::NotLeader { leader, message } => {
                 // Why the leader refused, or cannot be reached, says more.
@@ -197,7 +200,7 @@ impl Progress {
             }
         };
         if is_telling || self.last.is_empty() {
-            self.last = message;
+            self.report(message, fault);
         }
         if !has_no_effect {
             self.outcome = Outcome::Unknown;
@@ -221,8 +224,14 @@ impl Progress {
 
     /// The same leader again: nobody else takes writes.
     pub(super) fn after_busy_leader(&mut self, position: usize, message: String) -> Next {
-        self.last = message;
+        self.report(message, None);
         Next { position, pause: with_jitter(self.busy_pauses.next_delay()) }
+    }
+
+    /// This is what the caller is told, unless a later attempt says more.
+    fn report(&mut self, last: String, fault: Option<ConnectionFault>) {
+        self.last = last;
+        self.fault = fault;
     }
 
     pub(super) fn give_up(self, route: Route) -> Error {
@@ -233,9 +242,10 @@ impl Progress {
         let is_leader_unavailable =
             self.named_leader.is_some_and(|leader| self.unavailable.contains(&leader));
         let advice = if is_leader_unavailable { MOVE_LEADERSHIP } else { "" };
+        let fault = self.fault.filter(|_| self.uncertified.is_none());
         let last = self.uncertified.unwrap_or(self.last + advice);
         let last = if last.is_empty() { "there was no time left to ask".to_owned() } else { last };
-        Error::Unavailable { outcome, attempts: self.attempts, last }
+        Error::Unavailable { outcome, attempts: self.attempts, last, fault }
     }
 }
 
@@ -274,7 +284,7 @@ mod tests {
 
     #[test]
     fn only_a_repeated_attempt_with_hardly_any_time_is_hurried() {
-        let silence = Failure::TryAgain { message: "no answer within 0 ms".to_owned(), no_effect: false };
+        let silence = Failure::try_again("no answer within 0 ms".to_owned(), false);
         let mut progress = Progress::new();
         assert!(!progress.was_hurried(&silence, Duration::ZERO), "nothing else is known of this replica");
         progress.next(0, None, Vec::new());

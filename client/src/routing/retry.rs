@@ -307,7 +307,7 @@ mod tests {
             let is_first = !self.0.swap(true, Ordering::Relaxed);
             // Blocks, so that the client asks nobody who leads meanwhile.
             std::thread::sleep(timeout.saturating_sub(LAST_MOMENT * 4 / 5));
-            Err(Failure::TryAgain { message: String::new(), no_effect: is_first })
+            Err(Failure::try_again(String::new(), is_first))
         }
     }
 

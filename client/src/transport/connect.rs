@@ -17,7 +17,7 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _};
 use hyper_util::rt::TokioIo;
 use quorate_proto::gathered::Gathered;
-use rustls::{CertificateError, ClientConfig};
+use rustls::ClientConfig;
 use rustls_pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -25,8 +25,9 @@ use tokio_rustls::TlsConnector;
 use tonic::transport::{Channel, Endpoint, Uri};
 
 use super::diagnostics::Diagnostics;
+use super::failure::stream_fault;
 use crate::credentials::Credentials;
-use crate::error::ConfigError;
+use crate::error::{ConfigError, ConnectionFault};
 
 /// How long opening a connection may take, TLS handshake included.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -119,7 +120,8 @@ impl EndpointAddress {
             let is_of_other_authority = Arc::clone(&is_of_other_authority);
             async move {
                 let connected = dial.connect().await;
-                let is_other = connected.as_ref().is_err_and(was_issued_by_other);
+                let is_other =
+                    connected.as_ref().err().and_then(stream_fault) == Some(ConnectionFault::OtherAuthority);
                 is_of_other_authority.store(is_other, Ordering::Relaxed);
                 connected.map(Gathered::new).map(TokioIo::new)
             }
@@ -235,17 +237,6 @@ impl Dialler {
             Some((tls, name)) => Ok(Box::new(tls.connect(name.clone(), stream).await?)),
         }
     }
-}
-
-/// Whether a connection failed because another authority than the cluster's issued the certificate.
-fn was_issued_by_other(error: &io::Error) -> bool {
-    let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
-    matches!(
-        cause,
-        Some(rustls::Error::InvalidCertificate(
-            CertificateError::UnknownIssuer | CertificateError::BadSignature
-        ))
-    )
 }
 
 #[cfg(test)]

@@ -2,13 +2,15 @@
 
 use std::error::Error as _;
 use std::sync::Arc;
+use std::{io, iter};
 
 use quorate_core::position::{LogIndex, NodeId, Revision, TreeSize};
 use quorate_proto::convert::detail;
 use quorate_proto::v1::ErrorDetail;
-use tonic::{Code, ConnectError, Status};
+use rustls::CertificateError;
+use tonic::{Code, ConnectError, Status, TimeoutExpired};
 
-use crate::error::{Error, FailedPrecondition, Outcome, Rejection};
+use crate::error::{ConnectionFault, Error, FailedPrecondition, Outcome, Rejection};
 
 // Reasons that replicas name in the details of a status.
 const NOT_LEADER: &str = "not_leader";
@@ -26,7 +28,7 @@ pub(crate) enum Failure {
     /// Another node leads; which one, if the replica knows.
     NotLeader { leader: Option<NodeId>, message: String },
     /// No answer from here. Another replica may serve the call, or this one later.
-    TryAgain { message: String, no_effect: bool },
+    TryAgain { message: String, no_effect: bool, fault: Option<ConnectionFault> },
     /// The replica is overloaded and did nothing.
     Busy { message: String },
     /// Too few replicas cosigned in time. Worth reporting, whatever other attempts fail with: it names who is missing.
@@ -39,17 +41,22 @@ pub(crate) enum Failure {
 }
 
 impl Failure {
+    /// There was no answer, for a cause other than the connection.
+    pub(crate) const fn try_again(message: String, no_effect: bool) -> Self {
+        Self::TryAgain { message, no_effect, fault: None }
+    }
+
     /// The error if there is no other attempt. `unanswered` is the outcome of a request that may have been executed:
     /// [`Outcome::Unknown`], but for a read, which changes nothing.
     pub(crate) fn into_error(self, attempts: u32, unanswered: Outcome) -> Error {
-        let (last, outcome) = match self {
+        let (last, no_effect, fault) = match self {
             Self::Final(error) | Self::Broken(error) => return error,
-            Self::NotLeader { message, .. } | Self::Busy { message } => (message, Outcome::NotDone),
-            Self::TryAgain { message, no_effect } | Self::Uncertified { message, no_effect, .. } => {
-                (message, if no_effect { Outcome::NotDone } else { unanswered })
-            }
+            Self::NotLeader { message, .. } | Self::Busy { message } => (message, true, None),
+            Self::TryAgain { message, no_effect, fault } => (message, no_effect, fault),
+            Self::Uncertified { message, no_effect, .. } => (message, no_effect, None),
         };
-        Error::Unavailable { outcome, attempts, last }
+        let outcome = if no_effect { Outcome::NotDone } else { unanswered };
+        Error::Unavailable { outcome, attempts, last, fault }
     }
 }
 
@@ -60,6 +67,8 @@ pub(super) fn failure(endpoint: &Arc<str>, status: &Status) -> Failure {
         MESSAGE_TOO_LARGE.clone_into(&mut detail.reason);
     }
     let message = || format!("{endpoint}: {}", status.message());
+    let try_again =
+        |no_effect| Failure::TryAgain { message: message(), no_effect, fault: connection_fault(status) };
     match status.code() {
         Code::FailedPrecondition if detail.reason == NOT_LEADER => Failure::NotLeader {
             leader: Some(detail.leader).filter(|id| *id != 0).map(NodeId::new),
@@ -74,22 +83,17 @@ pub(super) fn failure(endpoint: &Arc<str>, status: &Status) -> Failure {
             let next = detail.index.and_then(|index| LogIndex::new(index).size_through());
             Failure::Uncertified { message: message(), no_effect: detail.no_effect, next }
         }
-        Code::Unavailable => {
-            // Without a connection, no request was sent.
-            let no_effect = detail.no_effect || was_never_sent(status);
-            Failure::TryAgain { message: message(), no_effect }
-        }
+        // Without a connection, no request was sent.
+        Code::Unavailable => try_again(detail.no_effect || was_never_sent(status)),
         // Without the replica's word that it did nothing, somebody on the way ran out of something, perhaps of room for the
         // answer.
         Code::ResourceExhausted
         | Code::DeadlineExceeded
         | Code::Cancelled
         | Code::Aborted
-        | Code::Unknown => Failure::TryAgain { message: message(), no_effect: detail.no_effect },
+        | Code::Unknown => try_again(detail.no_effect),
         // Not an answer, but tonic's name for most ends of a connection, even the orderly one of a replica that stops.
-        Code::Internal if status.source().is_some() => {
-            Failure::TryAgain { message: message(), no_effect: false }
-        }
+        Code::Internal if status.source().is_some() => try_again(false),
         Code::Internal | Code::DataLoss => Failure::Broken(refusal(endpoint, status, detail)),
         _ => Failure::Final(refusal(endpoint, status, detail)),
     }
@@ -106,7 +110,10 @@ fn refusal(endpoint: &Arc<str>, status: &Status, detail: ErrorDetail) -> Error {
         Code::InvalidArgument => Error::InvalidArgument { field: detail.field, message },
         Code::NotFound => Error::NotFound { reason: or(detail.reason, "not_found"), message },
         Code::OutOfRange => Error::NotFound { reason: or(detail.reason, "out_of_range"), message },
-        Code::PermissionDenied | Code::Unauthenticated => Error::denied(&detail.reason, &message),
+        Code::PermissionDenied | Code::Unauthenticated => {
+            // A proxy names no reason.
+            Error::Denied { reason: or(detail.reason, "denied"), field: detail.field, message }
+        }
         code => Error::Server { endpoint: Arc::clone(endpoint), code: format!("{code:?}"), message },
     }
 }
@@ -127,14 +134,45 @@ fn or(text: String, otherwise: &str) -> String {
 
 /// Whether the request cannot have left this machine, for want of a connection.
 pub(super) fn was_never_sent(status: &Status) -> bool {
-    let mut cause = status.source();
-    while let Some(error) = cause {
-        if error.is::<ConnectError>() {
-            return true;
-        }
-        cause = error.source();
+    causes(status).any(|cause| cause.is::<ConnectError>())
+}
+
+fn causes(status: &Status) -> impl Iterator<Item = &(dyn std::error::Error + 'static)> {
+    iter::successors(status.source(), |&cause| cause.source())
+}
+
+/// Only a status that was made on this machine has causes, so no replica can claim a fault.
+fn connection_fault(status: &Status) -> Option<ConnectionFault> {
+    let of_stream =
+        causes(status).filter_map(|cause| cause.downcast_ref::<io::Error>()).find_map(stream_fault);
+    // The code of a connection that ends depends on how far the request had come.
+    let has_ended = matches!(status.code(), Code::Unknown | Code::Cancelled)
+        && status.source().is_some()
+        && !causes(status).any(|cause| cause.is::<TimeoutExpired>());
+    of_stream.or(has_ended.then_some(ConnectionFault::Ended))
+}
+
+/// The fault behind an error of a byte stream or of its TLS handshake.
+pub(super) fn stream_fault(error: &io::Error) -> Option<ConnectionFault> {
+    if matches!(error.kind(), io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe) {
+        return Some(ConnectionFault::Ended);
     }
-    false
+    match error.get_ref()?.downcast_ref::<rustls::Error>()? {
+        rustls::Error::AlertReceived(_) => Some(ConnectionFault::Ended),
+        rustls::Error::InvalidCertificate(problem) => match problem {
+            CertificateError::UnknownIssuer | CertificateError::BadSignature => {
+                Some(ConnectionFault::OtherAuthority)
+            }
+            CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
+                Some(ConnectionFault::CertificateNotValidYet)
+            }
+            CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
+                Some(ConnectionFault::CertificateExpired)
+            }
+            _ => None,
+        },
+        _ => None,
+    }
 }
 
 #[cfg(test)]
@@ -193,6 +231,29 @@ mod tests {
         let ended = failure(&"https://a:1".into(), &ended);
         assert!(matches!(ended, Failure::TryAgain { no_effect: false, .. }), "{ended:?}");
         assert!(matches!(read(Code::Internal, "store_fault", false), Failure::Broken(_)));
+    }
+
+    #[test]
+    fn a_connection_fault_comes_from_the_type_of_the_cause_and_not_from_its_words() {
+        let fault =
+            |status: Status| match failure(&"https://a:1".into(), &status).into_error(1, Outcome::NotDone) {
+                Error::Unavailable { fault, .. } => fault,
+                error => panic!("{error}"),
+            };
+        let connecting =
+            |error: io::Error| fault(Status::from_error(Box::new(ConnectError(Box::new(error)))));
+        for (problem, expected) in [
+            (CertificateError::UnknownIssuer, ConnectionFault::OtherAuthority),
+            (CertificateError::NotValidYet, ConnectionFault::CertificateNotValidYet),
+            (CertificateError::Expired, ConnectionFault::CertificateExpired),
+        ] {
+            let refused =
+                io::Error::new(io::ErrorKind::InvalidData, rustls::Error::InvalidCertificate(problem));
+            assert_eq!(connecting(refused), Some(expected));
+        }
+        assert_eq!(connecting(io::ErrorKind::ConnectionRefused.into()), None);
+        assert_eq!(fault(Status::from_error("the connection is gone".into())), Some(ConnectionFault::Ended));
+        assert_eq!(fault(Status::unknown("transport error: certificate expired")), None);
     }
 
     #[test]

@@ -86,9 +86,9 @@ impl Link {
         let message =
             format!("{}: the client's identity was replaced during the call ({denial})", self.endpoint);
         if is_write {
-            Failure::Final(Error::Unavailable { outcome: Outcome::Unknown, attempts: 1, last: message })
+            Failure::Final(Error::unavailable(Outcome::Unknown, 1, message))
         } else {
-            Failure::TryAgain { message, no_effect: true }
+            Failure::try_again(message, true)
         }
     }
 }

@@ -312,9 +312,9 @@ async fn response_within<T>(
     match tokio::time::timeout(timeout, answer).await {
         Ok(Ok(response)) => Ok(response),
         Ok(Err(status)) => Err(failure(&link.endpoint, &status)),
-        Err(_) => Err(Failure::TryAgain {
-            message: format!("{}: no answer within {} ms", link.endpoint, timeout.as_millis()),
-            no_effect: false,
-        }),
+        Err(_) => Err(Failure::try_again(
+            format!("{}: no answer within {} ms", link.endpoint, timeout.as_millis()),
+            false,
+        )),
     }
 }

@@ -127,7 +127,7 @@ async fn when_time_is_up_the_outcome_is_told_apart() {
         cluster.nodes.iter().for_each(|node| node.set_mode(mode));
         let begun = started();
         let error = ledger.commit(put().timeout(timeout)).await.unwrap_err();
-        let Error::Unavailable { outcome, attempts, ref last } = error else { panic!("{error}") };
+        let Error::Unavailable { outcome, attempts, ref last, .. } = error else { panic!("{error}") };
         assert_eq!(outcome, wanted, "{last}");
         assert!(attempts > 0 && begun.elapsed() < timeout * 3, "{:?}", begun.elapsed());
     }

@@ -171,7 +171,7 @@ async fn a_failover_tries_each_other_node_once() {
     while let Err(error) = ledger.get("a", NOW).await {
         assert!(failover.retry_after(&error), "{error}");
     }
-    let denied = Error::Denied { message: String::new() };
+    let denied = Error::denied("denied", "");
     let mut failover = client.failover();
     assert_eq!([(); 3].map(|()| failover.retry_after(&denied)), [true, true, false]);
 }

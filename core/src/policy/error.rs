@@ -1,6 +1,7 @@
 //! Why a policy file is refused, and why a note is.
 
 use super::rules::{Label, MAX_POLICY_BYTES, MAX_RULE_BYTES};
+use crate::failure::{Diagnose, Diagnosis, Kind};
 use crate::key::KeyError;
 use crate::note::NoteError;
 
@@ -158,4 +159,10 @@ pub enum PolicyError {
         /// Policy names of those that have not.
         missing: Vec<String>,
     },
+}
+
+impl Diagnose for PolicyFileError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        Kind::Config.advise("ask the sender of the file for a new one (`quorate policy export` writes it)")
+    }
 }

@@ -60,9 +60,7 @@ impl IntoResponse for Refusal {
 impl From<Error> for Refusal {
     fn from(error: Error) -> Self {
         match error {
-            Error::Denied { message } => {
-                Self::forbidden(message.split_once(": ").map_or(&message, |(_, why)| why))
-            }
+            Error::Denied { message, .. } => Self::forbidden(&message),
             Error::NotFound { message, .. } => Self::new(StatusCode::NOT_FOUND, message),
             Error::InvalidArgument { .. } | Error::Rejected(_) => Self::new(StatusCode::BAD_REQUEST, error),
             Error::Unavailable { last, .. } => Self::new(StatusCode::BAD_GATEWAY, last),

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     fn unavailable(outcome: Outcome) -> Result<(), Error> {
-        Err(Error::Unavailable { outcome, attempts: 1, last: "planted".to_owned() })
+        Err(Error::unavailable(outcome, 1, "planted".to_owned()))
     }
 
     #[tokio::test]

@@ -338,6 +338,9 @@ impl From<HardeningError> for Problem {
                 Reason::SignatureInvalid
             }
             HardeningError::MembershipChanging { .. } => Reason::ChangeUnderWay,
+            HardeningError::NotListed { .. } | HardeningError::UnsignedAuthority { .. } => {
+                return Self::Refused(with_field(Reason::NotPermitted, "signature", error.to_string()));
+            }
             _ => Reason::NotPermitted,
         };
         Self::Refused(reason.refuse(error.to_string()))

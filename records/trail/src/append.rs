@@ -226,6 +226,6 @@ async fn within<T>(
     let Some(timeout) = timeout else { return reads.await };
     tokio::time::timeout(timeout, reads).await.unwrap_or_else(|_| {
         let last = "the current ledger of the trail was not found in time".to_owned();
-        Err(Error::Unavailable { outcome: Outcome::NotDone, attempts: 1, last })
+        Err(Error::unavailable(Outcome::NotDone, 1, last))
     })
 }

@@ -46,7 +46,7 @@ impl Deadline {
         Box::pin(timeout_at(end, work).map(|result| {
             result.unwrap_or_else(|_| {
                 let last = "the time for this check ran out".to_owned();
-                Err(ClientError::Unavailable { outcome: Outcome::NotDone, attempts: 1, last }.into())
+                Err(ClientError::unavailable(Outcome::NotDone, 1, last).into())
             })
         }))
     }

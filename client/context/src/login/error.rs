@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use quorate_client::files::FileError;
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_core::system::login::{TokenError, UrlError};
 
 use crate::error::ContextError;
@@ -38,6 +39,26 @@ pub enum LoginError {
     OtherCluster(String),
     #[error("another process has been renewing the login for too long")]
     Locked,
+}
+
+impl Diagnose for LoginError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        let next = match self {
+            Self::Context(error) => return error.diagnose(),
+            Self::Client(error) => return error.diagnose(),
+            Self::Malformed(_) => "give the token file or variable that the CI system provides",
+            Self::GitHub(_) => "the job needs `permissions: { id-token: write }`",
+            Self::Command(_) => "run the command by itself, with AUDIENCE set; it must print only the token",
+            Self::Provider { .. } => "try again; docs/operations/sso.md lists what the provider must allow",
+            Self::NoNewToken | Self::State(_) => "log in again with a new token",
+            Self::Foreign(_) | Self::OtherCluster(_) | Self::Locked => "log in again",
+            Self::TokenUsed => "restart the job to get a new token from the CI system",
+            Self::NotAccepted => {
+                "an administrator sees which (`quorate access issuer list`); docs/operations/jobs.md explains it"
+            }
+        };
+        Kind::Config.advise(next)
+    }
 }
 
 /// The device flow, or a refresh, failed.

@@ -359,5 +359,5 @@ impl AnswerReader {
 
 /// Nobody knows whether the request was executed.
 pub(super) fn unknown(endpoint: &Arc<str>, message: &str) -> Failure {
-    Failure::TryAgain { message: format!("{endpoint}: {message}"), no_effect: false }
+    Failure::try_again(format!("{endpoint}: {message}"), false)
 }

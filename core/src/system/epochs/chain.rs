@@ -147,7 +147,11 @@ impl EpochChain {
         let offered = Tolerance::of(&link_policy, &self.cluster)?;
         let required = self.required_of(&members, offered, document.attributes())?;
         if offered.to_forge < required.to_forge {
-            return Err(EpochError::weaker_set(epoch, offered.to_forge, required.to_forge));
+            return Err(EpochError::WeakerSet {
+                epoch,
+                threshold: offered.to_forge,
+                required: required.to_forge,
+            });
         }
         let policy = link_policy.with_overlap(&self.cluster, required.to_fork)?;
         self.link_policy = link_policy;

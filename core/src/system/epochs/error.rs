@@ -5,8 +5,6 @@ use crate::name::ClusterOrigin;
 use crate::policy::{PolicyError, ReplaceError};
 use crate::position::{Epoch, NodeId};
 
-const WEAKER_SET: &str = "the cluster now tolerates fewer lying nodes than the trust policy";
-
 /// Why a change of replicas is not believed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EpochError {
@@ -40,11 +38,26 @@ pub enum EpochError {
     /// There is no document.
     #[error("the state shows no document of a cosigner set")]
     NoDocument,
-    /// The document is malformed or contradicts itself, or its set is [too weak](Self::is_weaker_set).
-    #[error("{}{problem}", if problem.starts_with(WEAKER_SET) { "" } else { "the document of the cosigner set: " })]
+    /// The document is malformed or contradicts itself.
+    #[error("the document of the cosigner set: {problem}")]
     Document {
         /// What is wrong with it.
         problem: String,
+    },
+    /// The change is proven, but leads to a set that needs fewer signatures and that no known administrator approved. The replica
+    /// that reported it is not at fault.
+    #[error(
+        "the cluster now tolerates fewer lying nodes than the trust policy: epoch {epoch} lowers the number of signatures from \
+         {required} to {threshold}, and no administrator that the policy names signed the change. If it was intended, get a new \
+         policy from an administrator (`quorate policy export --follow --accept-weaker`)"
+    )]
+    WeakerSet {
+        /// The epoch of the new set.
+        epoch: Epoch,
+        /// How many signatures it needs.
+        threshold: usize,
+        /// How many the policy needs.
+        required: usize,
     },
     /// It is not the next set.
     #[error(
@@ -80,20 +93,8 @@ pub enum EpochError {
 }
 
 impl EpochError {
-    /// This is not a variant of its own, because applications match the variants exhaustively.
-    pub(super) fn weaker_set(epoch: Epoch, threshold: usize, required: usize) -> Self {
-        let problem = format!(
-            "{WEAKER_SET}: epoch {epoch} lowers the number of signatures from {required} to {threshold}, and no administrator that \
-             the policy names signed the change. If it was intended, get a new policy from an administrator (`quorate policy export \
-             --follow --accept-weaker`)"
-        );
-        Self::Document { problem }
-    }
-
-    /// Whether the change is proven, but leads to a set that needs fewer signatures and that no known administrator approved. The
-    /// replica that reported it is not at fault.
-    #[must_use]
-    pub fn is_weaker_set(&self) -> bool {
-        matches!(self, Self::Document { problem } if problem.starts_with(WEAKER_SET))
+    /// Whether it is [`Self::WeakerSet`].
+    pub const fn is_weaker_set(&self) -> bool {
+        matches!(self, Self::WeakerSet { .. })
     }
 }

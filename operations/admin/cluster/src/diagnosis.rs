@@ -423,7 +423,7 @@ mod tests {
             endpoint: format!("https://node-{id}:1"),
             node: Some(quorate_client::NodeId::new(id)),
             state,
-            answer: answer.ok_or(Error::Unavailable { outcome, attempts: 1, last }),
+            answer: answer.ok_or(Error::unavailable(outcome, 1, last)),
         }
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use quorate_client::files::FileError;
 use quorate_client::{Client, ClientBuilder};
 use quorate_config::{NodeConfig, Tls, ValidationError, client_address, cluster::Cluster};
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_core::key::{LogKey, VerifierKey};
 use quorate_core::name::LedgerName;
 use quorate_core::text::restore;
@@ -25,6 +26,18 @@ pub enum NodeClientError {
     Policy(#[from] ValidationError),
     #[error(transparent)]
     Client(#[from] quorate_client::Error),
+}
+
+impl Diagnose for NodeClientError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::Client(error) => error.diagnose(),
+            Self::UnreadableAuthority(error) => error.diagnose(),
+            Self::UnreadableSecret(_) | Self::MalformedSecret(_) | Self::Policy(_) => {
+                Kind::Failed.diagnosis()
+            }
+        }
+    }
 }
 
 /// A client of a node's own cluster, set up from the files of the node instead of settings.

@@ -46,7 +46,7 @@ async fn bootstrapped_records(client: &Client) -> Result<SystemRecords, Error> {
         tokio::time::sleep(BOOTSTRAP_INTERVAL).await;
     }
     let last = "the cluster has not recorded its members yet".to_owned();
-    Err(Error::Unavailable { outcome: Outcome::NotDone, attempts: BOOTSTRAP_POLLS, last })
+    Err(Error::unavailable(Outcome::NotDone, BOOTSTRAP_POLLS, last))
 }
 
 /// The enabled issuers, followed by those that a restore has disabled.

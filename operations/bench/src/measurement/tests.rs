@@ -65,11 +65,11 @@ fn errors_of_the_warm_up_are_not_counted_and_the_first_is_kept() {
 fn failures_are_told_apart() {
     let recorder = recorder();
     for outcome in [Outcome::NotDone, Outcome::NotDone, Outcome::Unknown] {
-        let error = Error::Unavailable { outcome, attempts: 1, last: String::new() };
+        let error = Error::unavailable(outcome, 1, String::new());
         note(&recorder, 3_000, 3_001, Err(error.into()));
     }
     note(&recorder, 3_000, 3_001, Err(Failed::Absent));
-    note(&recorder, 3_000, 3_001, Err(Error::Denied { message: String::new() }.into()));
+    note(&recorder, 3_000, 3_001, Err(Error::denied("denied", "").into()));
     let recording = recorder.recording();
     let kinds = measure(recording).failures;
     assert_eq!([kinds.refused, kinds.unknown, kinds.absent, kinds.other], [2, 1, 1, 1]);

@@ -4,7 +4,7 @@
 //! compares files with the events in the position's own transaction, and with the lengths of the last lines.
 
 use quorate_client::{
-    Error as ClientError, EventStream, Ledger, LogIndex, Outcome, Precondition, PutOptions, Transaction,
+    Error as ClientError, EventStream, Ledger, LogIndex, Precondition, PutOptions, Transaction,
 };
 use quorate_keys::Key;
 use quorate_keys::registry::EVENT_POSITION;
@@ -108,10 +108,7 @@ pub(crate) async fn probe(ledger: &Ledger, key: &Key) -> Result<Option<LogIndex>
         .put_reserved(key.clone(), "", PutOptions::new());
     match ledger.commit(impossible).await {
         Err(ClientError::Rejected(why)) if let Some(failed) = why.precondition => Ok(failed.index),
-        Err(ClientError::Unavailable { attempts, last, .. }) => {
-            Err(ClientError::Unavailable { outcome: Outcome::NotDone, attempts, last }.into())
-        }
-        Err(error) => Err(error.into()),
+        Err(error) => Err(error.of_read().into()),
         Ok(_) => Err(Error::Contradiction("it committed a transaction whose preconditions cannot hold")),
     }
 }
