@@ -150,6 +150,7 @@ pub use ledger::Ledger;
 pub use options::{Agreement, CheckpointOptions, Consistency, ReadOptions};
 pub use quorate_base::time::expiry::CredentialKind;
 pub use quorate_base::time::{to_micros, to_system_time};
+pub use quorate_core::failure;
 pub use quorate_core::precondition::Precondition;
 pub use quorate_verifier::author_from_meta;
 pub use quorate_verifier::{

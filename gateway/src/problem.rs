@@ -7,8 +7,9 @@ use axum::http::StatusCode;
 use axum::http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, any};
-use quorate_client::{Error as ClientError, Outcome};
+use quorate_client::Error as ClientError;
 use quorate_core::display::shorten;
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_events::otlp::{self, Encoding};
 use quorate_gate::Error as GateError;
 use quorate_notary::Error as NotaryError;
@@ -17,7 +18,6 @@ use serde_json::json;
 
 use crate::web::response;
 
-const UNVERIFIED: &str = "unverified";
 /// Parsers quote their input, which can be as long as the request.
 const MAX_DETAIL: usize = 1_000;
 
@@ -46,6 +46,25 @@ impl Problem {
             }
             StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => {
                 problem.with(header::RETRY_AFTER, 1.into())
+            }
+            _ => problem,
+        }
+    }
+
+    /// The problem that an error states. Every error of a library takes this path.
+    fn of(error: &dyn Diagnose) -> Self {
+        let diagnosis = error.diagnose();
+        let problem = match status(&diagnosis) {
+            // The caller has no command line, and cannot correct the gateway's own settings or files.
+            StatusCode::BAD_REQUEST => Self::invalid(error),
+            StatusCode::INTERNAL_SERVER_ERROR => Self::failed(error),
+            status => Self::new(status, diagnosis.reason, error),
+        };
+        match diagnosis.cause::<ClientError>() {
+            Some(ClientError::InvalidArgument { field, .. }) => problem.about(field),
+            Some(ClientError::IdempotencyKeyReused { .. }) => problem.about("Idempotency-Key"),
+            Some(ClientError::Rejected(why)) if let Some(failed) = why.precondition => {
+                problem.about(format!("preconditions[{}]", failed.number))
             }
             _ => problem,
         }
@@ -99,7 +118,7 @@ impl Problem {
 
     /// Whether the cluster's data failed verification.
     pub(crate) fn is_unverified(&self) -> bool {
-        self.reason == UNVERIFIED
+        self.reason == Kind::Unverified.reason()
     }
 
     pub(crate) fn is_invalid(&self) -> bool {
@@ -138,121 +157,77 @@ pub(crate) fn allow<S: Clone + Send + Sync + 'static>(methods: &'static str) -> 
         .always()
 }
 
+/// The status for each kind, and for the reasons for which HTTP has a more exact one.
+fn status(diagnosis: &Diagnosis<'_>) -> StatusCode {
+    match (diagnosis.kind, diagnosis.reason) {
+        (_, "invalid_argument") => StatusCode::BAD_REQUEST,
+        (_, "unauthenticated") => StatusCode::UNAUTHORIZED,
+        (_, "lift_denied") => StatusCode::FORBIDDEN,
+        (_, "trail_rotated" | "erase_of_unknown") => StatusCode::CONFLICT,
+        (_, "ledger_dropped") => StatusCode::GONE,
+        (_, "node_failed") => StatusCode::BAD_GATEWAY,
+        (_, "overloaded" | "log_closed") => StatusCode::SERVICE_UNAVAILABLE,
+        (Kind::Invalid, _) => StatusCode::BAD_REQUEST,
+        (Kind::Denied, _) => StatusCode::FORBIDDEN,
+        (Kind::NotFound, _) => StatusCode::NOT_FOUND,
+        (Kind::Conflict | Kind::Refused | Kind::Frozen, _) => StatusCode::CONFLICT,
+        (Kind::Config | Kind::File | Kind::Failed, _) => StatusCode::INTERNAL_SERVER_ERROR,
+        (Kind::Unverified, _) => StatusCode::BAD_GATEWAY,
+        (Kind::Unavailable, _) => StatusCode::SERVICE_UNAVAILABLE,
+    }
+}
+
 impl From<ClientError> for Problem {
     fn from(error: ClientError) -> Self {
-        let (status, reason) = match &error {
-            ClientError::Unavailable { outcome: Outcome::Unknown, .. } => {
-                (StatusCode::SERVICE_UNAVAILABLE, "outcome_unknown")
-            }
-            ClientError::Unavailable { .. } | ClientError::NotAgreed { .. } => {
-                (StatusCode::SERVICE_UNAVAILABLE, "unavailable")
-            }
-            ClientError::Rejected(why) => match why.reason.as_str() {
-                reason @ ("unknown_ledger" | "delete_of_absent") => (StatusCode::NOT_FOUND, reason),
-                reason if error.is_dropped() => (StatusCode::GONE, reason),
-                // These depend on the caller's role or credential, so they are not conflicts.
-                reason if error.needs_amendment() || error.needs_signature() => {
-                    (StatusCode::FORBIDDEN, reason)
-                }
-                reason => (StatusCode::CONFLICT, reason),
-            },
-            ClientError::Frozen { .. } => (StatusCode::CONFLICT, "ledger_frozen"),
-            ClientError::IdempotencyKeyReused { .. } => (StatusCode::CONFLICT, "idempotency_key_reused"),
-            ClientError::InvalidArgument { field, message } if message.starts_with(field) => {
-                return Self::invalid(message).about(field);
-            }
-            ClientError::InvalidArgument { field, message } => return Self::invalid_field(field, message),
-            ClientError::NotFound { reason, .. } if reason.is_empty() => return Self::not_found(error),
-            ClientError::NotFound { reason, .. } => (StatusCode::NOT_FOUND, reason.as_str()),
-            ClientError::Denied { .. } => match error.denial().unwrap_or_default() {
-                reason @ "unauthenticated" => (StatusCode::UNAUTHORIZED, reason),
-                reason => (StatusCode::FORBIDDEN, reason),
-            },
-            ClientError::Untrusted { .. } => (StatusCode::BAD_GATEWAY, UNVERIFIED),
-            ClientError::Server { .. } => (StatusCode::BAD_GATEWAY, "node_failed"),
-            ClientError::TrustStore(_) | ClientError::Config(_) => {
-                (StatusCode::INTERNAL_SERVER_ERROR, "failed")
-            }
-        };
-        let problem = Self::new(status, reason, &error);
-        match &error {
-            ClientError::Rejected(why) => match why.precondition {
-                Some(failed) => problem.about(format!("preconditions[{}]", failed.number)),
-                None => problem,
-            },
-            ClientError::IdempotencyKeyReused { .. } => problem.about("Idempotency-Key"),
-            _ => problem,
-        }
+        Self::of(&error)
     }
 }
 
 impl From<&NotaryError> for Problem {
     fn from(error: &NotaryError) -> Self {
-        match error {
-            NotaryError::Client(error) => error.clone().into(),
-            NotaryError::Incomplete { source, .. } => {
-                Self { detail: error.to_string(), ..source.as_ref().into() }
-            }
-            NotaryError::RetrustRequired { .. } => Self::new(StatusCode::CONFLICT, "retrust_required", error),
-            NotaryError::LiftDenied { .. } => Self::new(StatusCode::FORBIDDEN, "lift_denied", error),
-            NotaryError::Advisory(_) | NotaryError::TooLarge { .. } => Self::invalid(error),
-            NotaryError::Authorship(_) | NotaryError::Receipt { .. } | NotaryError::SbomChanged(_) => {
-                Self::new(StatusCode::BAD_GATEWAY, UNVERIFIED, error)
-            }
-            _ => Self::failed(error),
-        }
+        Self::of(error)
+    }
+}
+
+impl From<NotaryError> for Problem {
+    fn from(error: NotaryError) -> Self {
+        Self::of(&error)
     }
 }
 
 impl From<&SigstoreError> for Problem {
     fn from(error: &SigstoreError) -> Self {
         match error {
-            SigstoreError::Client(error) => error.clone().into(),
-            SigstoreError::Notary(error) => error.into(),
-            SigstoreError::File(_) | SigstoreError::RotatedMeanwhile => Self::failed(error),
-            SigstoreError::Invalid { .. }
-            | SigstoreError::Unverified(_)
+            // Here the signature comes from the caller, so the cluster is not at fault.
+            SigstoreError::Unverified(_)
             | SigstoreError::NotProven(_)
             | SigstoreError::NotLogged(_)
             | SigstoreError::Lost(_) => Self::invalid(error),
             SigstoreError::NoLog(_) => Self::not_found(error),
-            SigstoreError::SignerRefused(_) => Self::new(
-                StatusCode::FORBIDDEN,
-                "signer_refused",
-                format!("{error}; `quorate sigstore signers` lists who may sign"),
-            ),
-            SigstoreError::Duplicate(index) => Self::new(StatusCode::CONFLICT, "already_exists", error)
-                .with(HeaderName::from_static("x-log-index"), (*index).into()),
-            SigstoreError::Inherited(_) | SigstoreError::KeyMissing(_) => {
-                Self::new(StatusCode::SERVICE_UNAVAILABLE, "log_closed", error)
+            // Sigstore's clients show only the detail.
+            SigstoreError::SignerRefused(_) => {
+                let next = error.diagnose().next.unwrap_or_default();
+                Self { detail: shorten(&format!("{error}; {next}"), MAX_DETAIL), ..Self::of(error) }
             }
-            SigstoreError::Overloaded => Self::overloaded(error),
-            SigstoreError::Damaged(_) | SigstoreError::ForeignCheckpoint(_) => {
-                Self::new(StatusCode::BAD_GATEWAY, UNVERIFIED, error)
+            SigstoreError::Duplicate(index) => {
+                Self::of(error).with(HeaderName::from_static("x-log-index"), (*index).into())
             }
+            _ => Self::of(error),
         }
-    }
-}
-
-impl From<GateError> for Problem {
-    fn from(error: GateError) -> Self {
-        match error {
-            GateError::Client(error) => error.into(),
-            GateError::Notary(error) => error.into(),
-            GateError::Sigstore(error) => error.into(),
-            GateError::Stale { .. } => Self::new(StatusCode::BAD_GATEWAY, UNVERIFIED, error),
-        }
-    }
-}
-
-impl From<NotaryError> for Problem {
-    fn from(error: NotaryError) -> Self {
-        (&error).into()
     }
 }
 
 impl From<SigstoreError> for Problem {
     fn from(error: SigstoreError) -> Self {
         (&error).into()
+    }
+}
+
+impl From<GateError> for Problem {
+    fn from(error: GateError) -> Self {
+        match error {
+            GateError::Sigstore(error) => error.into(),
+            error => Self::of(&error),
+        }
     }
 }

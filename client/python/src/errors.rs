@@ -1,74 +1,60 @@
-//! Errors of the client as the exceptions of `quorate._errors`, with their fields.
+//! Errors of the libraries as the exceptions of `quorate._errors`, with their fields.
 
 use std::time::Duration;
 
 use pyo3::exceptions::{PyOSError, PyValueError};
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyTuple};
+use quorate_client::failure::{Diagnose, Kind};
+use quorate_client::files::FileError;
 use quorate_client::{Error, FailedPrecondition, LogIndex, Outcome, Revision, UnknownSigners};
 use quorate_context::ContextError;
-use quorate_gate::{Error as GateError, Rule};
 use quorate_notary::Error as NotaryError;
 
 /// The exception for an error.
-pub(crate) fn to_python(py: Python<'_>, error: &Error) -> PyErr {
+pub(crate) fn to_python(py: Python<'_>, error: &impl Diagnose) -> PyErr {
     exception(py, error).unwrap_or_else(|failed| failed)
 }
 
-/// The exception for an error of the notary. What is wrong with an artifact is an `OSError` or a `ValueError`.
+/// The exception for an error of the notary. What is wrong with an artifact is a `ValueError`, whatever its kind.
 pub(crate) fn notary_to_python(py: Python<'_>, error: NotaryError) -> PyErr {
-    let message = error.to_string();
-    let plain = |class| raise(py, class, &message, &PyDict::new(py)).unwrap_or_else(|failed| failed);
     match error {
-        NotaryError::Client(error) => to_python(py, &error),
-        NotaryError::Incomplete { source, .. } => notary_to_python(py, *source),
-        NotaryError::RetrustRequired { .. } => plain("RetrustRequiredError"),
-        NotaryError::LiftDenied { .. } => lift_denied(py, &message).unwrap_or_else(|failed| failed),
-        NotaryError::Authorship(_) | NotaryError::Receipt { .. } | NotaryError::SbomChanged(_) => {
-            untrusted(py, &message)
-        }
-        NotaryError::File(_) => PyOSError::new_err(message),
         NotaryError::FeatureDisabled("repositories") => {
             PyValueError::new_err("this package does not read package repositories: use the command line")
         }
         NotaryError::FeatureDisabled(_) => PyValueError::new_err(
             "this package does not read container images: name one by its digest, as hash:HEX",
         ),
-        NotaryError::Source(_)
-        | NotaryError::Advisory(_)
-        | NotaryError::Git(_)
+        NotaryError::Git(_)
         | NotaryError::Image(_)
         | NotaryError::Repository { .. }
-        | NotaryError::KeyringNeeded { .. }
-        | NotaryError::RepositorySignature { .. }
-        | NotaryError::NoSuchDocument { .. }
-        | NotaryError::SbomWithoutSubject => PyValueError::new_err(message),
-        NotaryError::TooLarge { .. } | NotaryError::UnknownLeaf(_) | NotaryError::Internal(_) => {
-            plain("QuorateError")
+        | NotaryError::RepositorySignature { .. } => PyValueError::new_err(error.to_string()),
+        error => to_python(py, &error),
+    }
+}
+
+/// The class for each kind. An error of the client has a class with fields of its own, however it is wrapped.
+fn exception(py: Python<'_>, error: &dyn Diagnose) -> PyResult<PyErr> {
+    let diagnosis = error.diagnose();
+    let message = error.to_string();
+    let fields = PyDict::new(py);
+    let class = match (diagnosis.kind, diagnosis.reason) {
+        _ if let Some(error) = diagnosis.cause::<Error>() => describe(error, &fields)?,
+        _ if diagnosis.cause::<FileError>().is_some() => return Ok(file_error(message)),
+        (_, "retrust_required") => "RetrustRequiredError",
+        (Kind::Denied, reason) | (_, reason @ "lift_denied") => {
+            fields.set_item("reason", reason)?;
+            "DeniedError"
         }
-    }
-}
-
-/// The exception for a gate policy that could not be evaluated.
-pub(crate) fn gate_to_python(py: Python<'_>, error: GateError) -> PyErr {
-    match error {
-        GateError::Client(error) => to_python(py, &error),
-        GateError::Notary(error) => notary_to_python(py, error),
-        error if matches!(error.rule(), Rule::Unverified | Rule::MaxAge) => untrusted(py, &error.to_string()),
-        error => without_fields(py, "QuorateError", &error.to_string()),
-    }
-}
-
-fn lift_denied(py: Python<'_>, message: &str) -> PyResult<PyErr> {
-    let fields = PyDict::new(py);
-    fields.set_item("reason", "lift_denied")?;
-    raise(py, "DeniedError", message, &fields)
-}
-
-fn exception(py: Python<'_>, error: &Error) -> PyResult<PyErr> {
-    let fields = PyDict::new(py);
-    let class = describe(error, &fields)?;
-    raise(py, class, &error.to_string(), &fields)
+        (Kind::Unverified, _) => return offline("UntrustedError", &message, &fields),
+        (Kind::File, _) => return Ok(file_error(message)),
+        (Kind::Invalid | Kind::NotFound, _) => return Ok(PyValueError::new_err(message)),
+        (Kind::Config, _) => "ConfigError",
+        (Kind::Conflict | Kind::Refused | Kind::Frozen | Kind::Unavailable | Kind::Failed, _) => {
+            "QuorateError"
+        }
+    };
+    raise(py, class, &message, &fields)
 }
 
 /// Names the class and sets its fields.
@@ -103,8 +89,8 @@ fn describe(error: &Error, fields: &Bound<'_, PyDict>) -> PyResult<&'static str>
             fields.set_item("reason", reason)?;
             "NotFoundError"
         }
-        Error::Denied { .. } => {
-            fields.set_item("reason", error.denial())?;
+        Error::Denied { reason, .. } => {
+            fields.set_item("reason", reason)?;
             "DeniedError"
         }
         Error::Server { endpoint, code, .. } => {

@@ -9,7 +9,7 @@ use quorate_gate::{ConfigError, Error, Gate};
 use serde_json::json;
 
 use crate::calls::Call;
-use crate::errors::gate_to_python;
+use crate::errors::to_python;
 use crate::ledger::Ledger;
 use crate::verdicts::hash;
 
@@ -54,5 +54,5 @@ pub(crate) fn check_gate(
         let artifacts = hash(&names).await.map_err(Error::from)?;
         gate.summarize(&artifacts).await.map(|summary| json!(summary).to_string())
     };
-    Ok(Call::raising(work, gate_to_python))
+    Ok(Call::raising(work, |py, error: quorate_gate::Error| to_python(py, &error)))
 }

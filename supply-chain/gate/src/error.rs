@@ -97,15 +97,12 @@ impl Diagnose for Error {
 
 impl Error {
     /// The rule under which artifacts are refused because of this error.
-    pub const fn rule(&self) -> Rule {
+    pub fn rule(&self) -> Rule {
         match self {
+            // Only silence is an outage, in which earlier results may be reused. Replicas that do not agree are not one.
             Self::Client(ClientError::Unavailable { .. }) => Rule::Unavailable,
-            Self::Client(ClientError::Untrusted { .. })
-            | Self::Notary(NotaryError::Authorship(_) | NotaryError::Receipt { .. })
-            | Self::Sigstore(SigstoreError::Damaged(_) | SigstoreError::ForeignCheckpoint(_)) => {
-                Rule::Unverified
-            }
             Self::Stale { .. } => Rule::MaxAge,
+            _ if self.diagnose().kind == Kind::Unverified => Rule::Unverified,
             _ => Rule::Failed,
         }
     }
