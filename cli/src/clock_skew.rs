@@ -11,7 +11,7 @@ const SUSPICIOUS_S: u64 = 10;
 
 /// Says how far this machine's clock is off, if a write was refused because the time that it carries does not fit the cluster's.
 pub(crate) async fn explain(client: &Client, error: CliError) -> CliError {
-    if !error.client().is_some_and(Error::is_about_clock) {
+    if !error.client_alone().is_some_and(Error::is_about_clock) {
         return error;
     }
     // The leader's clock dates the blocks.

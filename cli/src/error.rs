@@ -12,7 +12,8 @@
 //! | 10 | verification failed: an answer, a receipt or a backup is not what it claims to be |
 //! | 20, 21, 22 | in the place of 4, with `authenticate --detailed-exit-codes`: untrusted, unknown, unsupported |
 //!
-//! In documents an error also has a `reason`, a word that stays ([`CliError::reason`]; `docs/programs.md` lists them).
+//! A library's error states its own kind, reason and next step ([`quorate_core::failure`]). In documents an error also
+//! has a `reason`, a word that stays ([`CliError::reason`]; `docs/programs.md` lists them).
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -24,7 +25,6 @@ use quorate_core::policy::PolicyFileError;
 use quorate_core::receipt::ReceiptError;
 
 use crate::output::text;
-
 
 /// How the program ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -119,40 +119,11 @@ pub(crate) enum CliError {
     ReaderGone,
 }
 
-/// Lets `?` convert errors that implement [`Diagnose`]: `crate::error::diagnosed!(quorate_notary::Error);`.
-macro_rules! diagnosed {
-    ($($error:ty),+ $(,)?) => {$(
-        impl From<$error> for $crate::error::CliError {
-            fn from(error: $error) -> Self {
-                Self::Diagnosed(Box::new(error))
-            }
-        }
-    )+};
+impl<E: Diagnose> From<E> for CliError {
+    fn from(error: E) -> Self {
+        Self::Diagnosed(Box::new(error))
+    }
 }
-pub(crate) use diagnosed;
-
-diagnosed!(
-    quorate_gate::ConfigError,
-    quorate_gate::Error,
-    quorate_notary::Error,
-    quorate_notary::authorship::AuthorshipError,
-    quorate_sigstore::Error,
-    quorate_gateway::GatewayError,
-);
-
-diagnosed!(quorate_events::Error, quorate_mirror::Error, quorate_range::ExportError, quorate_trail::Error);
-
-diagnosed!(
-    ClientError,
-    quorate_archive::ArchiveError,
-    quorate_archive_s3::BucketError,
-    quorate_client::files::FileError,
-    quorate_cluster::node_client::NodeClientError,
-    quorate_context::AccountError,
-    quorate_context::ContextError,
-    quorate_context::login::LoginError,
-    quorate_context::membership::SaveError,
-);
 
 impl CliError {
     fn message(exit: Exit, message: impl ToString, next: impl Into<String>) -> Self {
@@ -216,7 +187,12 @@ impl CliError {
         Self::AfterChanges(Box::new(Self::Partly { done, next, source: Box::new(self) }))
     }
 
-    /// The error of the client, if that is all that this error is.
+    /// The error of the client, unless a wrapper adds to its message, for example how much of the work was done.
+    pub(crate) fn client_alone(&self) -> Option<&ClientError> {
+        self.client().filter(|_| std::error::Error::source(self).is_none())
+    }
+
+    /// The error of the client that a library reported.
     pub(crate) fn client(&self) -> Option<&ClientError> {
         match self {
             Self::Diagnosed(error) => error.diagnose().cause(),

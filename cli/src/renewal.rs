@@ -48,7 +48,7 @@ pub(crate) fn explain_expiry(global: &Global, error: CliError) -> CliError {
         ),
     };
     let source = match error {
-        CliError::Diagnosed(_) => Error::denied("unauthenticated", &message).into(),
+        _ if error.client_alone().is_some() => Error::denied("unauthenticated", &message).into(),
         // It says how much of the work was done.
         partly => partly,
     };

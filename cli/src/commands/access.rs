@@ -21,8 +21,6 @@ mod logins;
 use grants::{GrantArgs, RevokeArgs};
 use keys::KeyArgs;
 
-crate::error::diagnosed!(quorate_admin::access::AccessError);
-
 /// Manage access control: principals, roles and keys
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

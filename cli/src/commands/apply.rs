@@ -15,8 +15,6 @@ use crate::error::{CliError, Exit};
 use crate::output::text;
 use crate::session::{Session, online};
 
-crate::error::diagnosed!(apply::ApplyError);
-
 /// Set up ledgers, trails, roles, issuers and signers from one file
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

@@ -139,8 +139,6 @@ struct Document {
     ledgers: Vec<AuditedLedger>,
 }
 
-crate::error::diagnosed!(ServiceError, quorate_audit::WitnessKeyError);
-
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     match &args.command {
         Some(Command::Key(args)) => key::run(global, args),

@@ -45,8 +45,6 @@ enum Command {
     Import(export::ImportArgs),
 }
 
-crate::error::diagnosed!(quorate_admin::backup::BackupError, quorate_admin::restore::ReconcileError);
-
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     match &args.command {
         Command::Create(args) => create::run(global, args),

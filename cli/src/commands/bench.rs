@@ -55,8 +55,6 @@ enum Command {
     Sweep(SweepArgs),
 }
 
-crate::error::diagnosed!(quorate_bench::Error);
-
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     online(global, async |session| match &args.command {
         Command::One(workload) => one(global, session, workload).await,

@@ -6,7 +6,6 @@ use quorate_client::files::publish;
 use quorate_context::policy_files;
 use quorate_core::name::{LedgerName, Origin};
 use quorate_core::policy::{Log, Policy};
-use quorate_gateway::console::ConsoleError;
 use reqwest::Url;
 use serde::Serialize;
 
@@ -84,16 +83,6 @@ pub(super) fn require_built() -> Result<(), CliError> {
             "install a package of it, or run `make build` with Node.js, npm and rustup installed (docs/install.md)",
         )
     })
-}
-
-impl From<ConsoleError> for CliError {
-    fn from(error: ConsoleError) -> Self {
-        match error {
-            ConsoleError::Client(error) => error.into(),
-            ConsoleError::NodeFiles(error) => error.into(),
-            error => Self::other(error),
-        }
-    }
 }
 
 /// Adds the key of the ledger if it is missing: the public may not look it up.

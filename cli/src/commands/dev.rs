@@ -18,8 +18,6 @@ mod report;
 use gateway::DevGateway;
 use report::Document;
 
-crate::error::diagnosed!(quorate_dev::DevError);
-
 /// Run a development cluster on this machine
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

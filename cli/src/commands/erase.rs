@@ -72,8 +72,6 @@ pub(crate) struct Args {
     archives: archives::Args,
 }
 
-crate::error::diagnosed!(quorate_admin::retention::RetentionError);
-
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let access = args.archives.read()?;
     let (Some(given), Some(revision)) = (&args.key, args.revision) else {

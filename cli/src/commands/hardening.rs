@@ -20,8 +20,6 @@ mod show;
 
 use show::table;
 
-crate::error::diagnosed!(admin::HardenError);
-
 /// Manage the signatures that writes and administrative changes require
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

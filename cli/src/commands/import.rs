@@ -8,8 +8,7 @@ mod table;
 use std::sync::{Mutex, PoisonError};
 
 use indicatif::ProgressBar;
-use quorate_core::failure::Diagnose as _;
-use quorate_import::{Error, Event, Options, Report, Source};
+use quorate_import::{Event, Options, Report, Source};
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
@@ -118,14 +117,5 @@ fn printer(output: Output) -> impl Fn(Event<'_>) + Send + Sync {
             Event::Warning(message) => output.warn(message),
             Event::Hint(message) => output.hint(message),
         }
-    }
-}
-
-impl From<Error> for CliError {
-    fn from(error: Error) -> Self {
-        let next = error.diagnose().next.unwrap_or_default();
-        let Error::Incomplete { written, source } = error else { return Self::Diagnosed(Box::new(error)) };
-        let done = format!("entries imported before that: {}", text::thousands(written));
-        Self::Partly { done, source: Box::new((*source).into()), next }
     }
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use quorate_client::files::read_text;
 use quorate_config::invitation::Invitation;
 use quorate_net::agent::{AgentKey, PublicKey};
-use quorate_node::join::{self, JoinError};
+use quorate_node::join::{self};
 use quorate_runtime::clock::Clock;
 use serde::Serialize;
 
@@ -13,8 +13,6 @@ use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::output::text;
 use crate::process::{block_on, program};
-
-crate::error::diagnosed!(JoinError);
 
 /// Create a node on this machine and join it to a cluster
 #[derive(Debug, clap::Args)]

@@ -5,7 +5,7 @@
 
 use clap::Subcommand;
 use quorate_client::NodeId;
-use quorate_cluster::membership::{Goal, InviteError, Roster, WaitError};
+use quorate_cluster::membership::{Goal, Roster};
 use serde::Serialize;
 
 use crate::args::Global;
@@ -20,8 +20,6 @@ mod move_nodes;
 mod remove;
 
 use change::{Change, wait_for};
-
-crate::error::diagnosed!(InviteError, WaitError);
 
 /// List, add, replace and remove nodes
 #[derive(Debug, clap::Args)]

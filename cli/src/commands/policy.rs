@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use quorate_admin::policy::{PolicyError, Report, of_ledger, of_trail};
+use quorate_admin::policy::{Report, of_ledger, of_trail};
 use quorate_client::{Hash, Policy};
 use quorate_context::policy_files;
 use quorate_trail::names;
@@ -17,8 +17,6 @@ use crate::session::online;
 mod follow;
 mod membership;
 mod publish;
-
-crate::error::diagnosed!(PolicyError);
 
 /// Show or export the trust policy
 #[derive(Debug, clap::Args)]

@@ -12,8 +12,6 @@ use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::process::{StopSignal, block_on};
 
-crate::error::diagnosed!(TokenError);
-
 /// Keep a node's cosigner key in a PKCS#11 token
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

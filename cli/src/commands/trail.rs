@@ -79,8 +79,6 @@ struct Name {
     name: String,
 }
 
-crate::error::diagnosed!(quorate_admin::trail::TrailError);
-
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     match &args.command {
         // Creating a trail can always be repeated, and says if it changed nothing.

@@ -2,6 +2,7 @@
 
 use quorate_cluster::node_client::NodeClientError;
 use quorate_config::cluster::ClusterError;
+use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_net::tls::ListenError;
 
 /// The console did not start. Errors in single requests go to the browser instead.
@@ -17,4 +18,14 @@ pub enum ConsoleError {
     NodeFiles(#[from] NodeClientError),
     #[error("the operating system gives no random bytes: {0}")]
     Random(getrandom::Error),
+}
+
+impl Diagnose for ConsoleError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::Client(error) => error.diagnose(),
+            Self::NodeFiles(error) => error.diagnose(),
+            Self::Listen(_) | Self::ClusterFile(_) | Self::Random(_) => Kind::Failed.diagnosis(),
+        }
+    }
 }

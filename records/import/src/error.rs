@@ -27,7 +27,7 @@ pub enum Error {
     #[error(transparent)]
     Storage(#[from] ArchiveError),
     /// The import failed after it had committed at least one transaction.
-    #[error("the import stopped after {written} entries")]
+    #[error("{source}; entries imported before that: {}", quorate_core::display::thousands(*written))]
     Incomplete {
         /// The number of entries that this run is known to have written.
         written: usize,
