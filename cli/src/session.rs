@@ -12,7 +12,6 @@ use quorate_context::identity::identify;
 use quorate_context::{CallOptions, Context};
 use quorate_core::name::LedgerName;
 use quorate_notary::Notary;
-use quorate_trail::names;
 
 use crate::args::{ArchiveArgs, Global};
 use crate::error::CliError;
@@ -25,9 +24,6 @@ use crate::{clock_skew, evidence, offline, process, verbose};
 const MEMBERSHIP_INTERVAL: Duration = Duration::from_secs(15);
 /// One status an hour.
 const MEMBERSHIP_CHECKS_PER_STATUS: usize = 240;
-
-/// More first contacts than this are reported in one line.
-const MAX_LISTED_CONTACTS: usize = 10;
 
 /// What a command that talks to the cluster works with.
 pub(crate) struct Session {
@@ -226,29 +222,17 @@ impl Session {
     /// Waits until every answer is proven consistent with what was trusted before.
     async fn close(&self) -> Result<(), CliError> {
         self.client.finish().await?;
-        // A trail may have hundreds of ledgers.
-        let is_later = |origin: &str| origin.rsplit('/').next().is_some_and(|name| names::split(name).1 > 1);
-        let mut contacts = self.client.first_contacts();
-        let later = contacts.iter().filter(|checkpoint| is_later(&checkpoint.origin)).count();
-        if later > 1 {
-            contacts.retain(|checkpoint| !is_later(&checkpoint.origin));
-            self.output.hint(&format!(
-                "first contact with {later} ledgers of a trail: trusted because the policy's keys signed them"
-            ));
-        }
-        if contacts.len() > MAX_LISTED_CONTACTS {
-            let count = contacts.len();
-            self.output.hint(&format!(
-                "first contact with {count} ledgers: trusted because the policy's keys signed them"
-            ));
-            return Ok(());
-        }
-        for checkpoint in contacts {
-            self.output.hint(&format!(
-                "first contact with {}: trusted at size {} because the policy's keys signed it; later responses must be \
-                 consistent with it",
+        let contacts = self.client.first_contacts();
+        for checkpoint in &contacts {
+            verbose::log(&format!(
+                "first contact with {}: trusted at size {}",
                 checkpoint.origin, checkpoint.size
             ));
+        }
+        match &contacts[..] {
+            [] => {}
+            [only] => self.output.hint(&format!("first contact with {}", only.origin)),
+            all => self.output.hint(&format!("first contact with {} ledgers", all.len())),
         }
         Ok(())
     }

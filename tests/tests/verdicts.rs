@@ -80,6 +80,10 @@ fn only_an_explicit_decision_lifts_an_untrust() {
         let ran = run(&shell, 4, &format!("quorate {refused}"));
         assert!(ran.stderr.contains("--retrust"), "{}", ran.stderr);
     }
+    let refusal = run(&shell, 4, "quorate notarize a -o json").stderr;
+    assert!(refusal.contains(r#""reason":"retrust_required""#), "{refusal}");
+    assert!(!run(&shell, 4, "quorate authenticate a").stdout.contains("at size"));
+    assert!(run(&shell, 4, "quorate authenticate a --verbose").stdout.contains("certified at size"));
     assert_eq!(warnings("notarize a --retrust"), "[]");
 
     run(&shell, 0, "quorate notarize b --attr purl=pkg:npm/b@1 && quorate untrust b pkg:npm/b@1");

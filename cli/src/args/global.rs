@@ -151,7 +151,7 @@ fn parse_principal(text: &str) -> Result<String, AccessError> {
 
 impl Global {
     pub(crate) const fn output(&self) -> Output {
-        Output::new(self.output.documents(), self.quiet)
+        Output::new(self.output.documents(), self.quiet).verbose(self.verbose)
     }
 
     /// The one ledger to use.

@@ -197,8 +197,10 @@ impl WriteArgs {
         session.output.result("commit", &document, |document| {
             let known =
                 if document.known { " (already written by an earlier request with this key)" } else { "" };
-            let proof = checkpoint
-                .map_or_else(|| "committed by a majority, not certified yet".to_owned(), text::certified_by);
+            let proof = checkpoint.map_or_else(
+                || "committed by a majority, not certified yet".to_owned(),
+                |it| session.output.proof(Some(it)),
+            );
             let revision = document.revision.as_deref().unwrap_or("?");
             format!(
                 "{done} {}: index {}, revision {revision}{known}; {proof}\n",

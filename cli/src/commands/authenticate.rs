@@ -203,7 +203,7 @@ fn show(
     let document = Timed { report, seconds: time::seconds_exact(elapsed) };
     session.output.result("authentication", &document, |_| {
         let summary = summary(rows.len() + unchecked.len(), refused, allowed);
-        let proof = text::proof(checkpoint.as_deref());
+        let proof = session.output.proof(checkpoint.as_deref());
         format!("{}{summary}, in {}; {proof}\n", table(authentication), time::seconds(elapsed))
     })?;
     let mut steps = BTreeSet::new();

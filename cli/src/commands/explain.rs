@@ -9,7 +9,6 @@ use quorate_notary::{PackageRange, Requirements};
 use crate::args::{Global, hash_named};
 use crate::error::{CliError, Exit};
 use crate::gate::{check_settings, policy};
-use crate::output::text;
 use crate::session::online;
 
 mod layout;
@@ -60,7 +59,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         explanation.gate = args.gate.as_ref().map(|path| path.display().to_string());
         explanation.unexplained.iter().for_each(|refusal| session.output.warn(&refusal.to_string()));
         session.output.result("explanation", &explanation, layout::text)?;
-        session.output.hint(&text::proof(explanation.certified.as_deref()));
+        session.output.hint_proof(explanation.certified.as_deref());
         Ok(Exit::Done)
     })
 }

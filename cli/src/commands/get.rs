@@ -107,12 +107,12 @@ fn report(
         session.output.document("value", &document)?;
         return Ok(exit);
     }
-    let proof = text::proof(read.checkpoint.as_deref());
+    let proof = session.output.proof(read.checkpoint.as_deref());
     let as_of = at.map(|index| format!("as of index {index}: ")).unwrap_or_default();
     let Some(value) = &read.value else {
         let state = text::key_state(read);
-        let proven = if read.checkpoint.is_some() { "proven: " } else { "" };
-        let message = format!("not found: {as_of}key {} {state} ({proven}{proof})", text::key(key));
+        let proven = if read.checkpoint.is_some() { "proven" } else { &proof };
+        let message = format!("not found: {as_of}key {} {state} ({proven})", text::key(key));
         let next = format!("`quorate history {}` shows its writes", args.key.as_given());
         let next = read.written.is_some().then_some(next);
         session.output.error(exit, &message, next.as_deref());

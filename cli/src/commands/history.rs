@@ -101,7 +101,7 @@ async fn list(session: &Session, args: &Args, key: &[u8]) -> Result<Exit, CliErr
             output.text(&table.take_block())?;
         }
     }
-    let proof = text::proof(checkpoint.as_deref());
+    let proof = output.proof(checkpoint.as_deref());
     let Some(listing) = listing else {
         return Err(CliError::not_found(
             format!("not found: key {} was never written ({proof})", text::key(key)),

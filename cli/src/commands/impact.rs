@@ -7,7 +7,7 @@ use crate::args::{Global, RowFormat};
 use crate::copy::LocalCopy;
 use crate::error::{CliError, Exit};
 use crate::output::impact::{coverage, table, warn};
-use crate::output::{Table, text};
+use crate::output::{Output, Table, text};
 use crate::session::{Session, online};
 
 mod pods;
@@ -86,11 +86,11 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         if is_csv {
             session.output.text(&csv(&document, snapshot.updated.checkpoint.checkpoint().size.get()))?;
         } else {
-            session.output.result("impact", &document, layout)?;
+            session.output.result("impact", &document, |document| layout(document, session.output))?;
         }
         warn(&document, session.output);
         if is_csv {
-            session.output.hint(&summary(&document));
+            session.output.hint(&summary(&document, session.output));
         }
         // Without a subject, the unreadable documents are themselves part of the result.
         if result.is_ok() && !subjects.is_empty() && !document.impact.unreadable.is_empty() {
@@ -137,17 +137,17 @@ async fn require_advisories(
     Ok(())
 }
 
-fn layout(document: &ImpactReport) -> String {
+fn layout(document: &ImpactReport, output: Output) -> String {
     let mut pods = Table::new(["NAMESPACE", "POD", "CONTAINER", "IMAGE"]);
     for it in document.pods.iter().flat_map(|pods| &pods.containers) {
         pods.row([&it.namespace, &it.pod, &it.container, &it.image]);
     }
     let tables = [table(&document.impact.artifacts), pods.to_string()];
     let tables: Vec<_> = tables.into_iter().filter(|table| !table.is_empty()).collect();
-    format!("{}{}\n", tables.join("\n"), summary(document))
+    format!("{}{}\n", tables.join("\n"), summary(document, output))
 }
 
-fn summary(document: &ImpactReport) -> String {
+fn summary(document: &ImpactReport, output: Output) -> String {
     let artifacts = &document.impact.artifacts;
     let stopped = text::thousands(artifacts.iter().filter(|artifact| artifact.stopped).count());
     let pods = document.pods.as_ref().map(|pods| {
@@ -155,7 +155,11 @@ fn summary(document: &ImpactReport) -> String {
         format!("; {} (last complete check: {time})", text::count(pods.containers.len(), "running container"))
     });
     let affected = text::count(artifacts.len(), "artifact");
-    format!("{affected} affected, {stopped} stopped{}\n{}", pods.unwrap_or_default(), coverage(document))
+    format!(
+        "{affected} affected, {stopped} stopped{}\n{}",
+        pods.unwrap_or_default(),
+        coverage(document, output)
+    )
 }
 
 /// One row for each cause of each finding, and one for each document that could not be read.

@@ -122,7 +122,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         session.output.result("inspection", &document, |it| {
             table(&inspection, &writes) + &sbom_table(&it.sboms) + &it.signed.tables()
         })?;
-        session.output.hint(&text::proof(read.checkpoint.as_deref()));
+        session.output.hint_proof(read.checkpoint.as_deref());
         Ok(if read.written.is_none() && document.signed.is_empty() { Exit::NotFound } else { Exit::Done })
     })
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use quorate_client::files::read_text;
 use quorate_config::invitation::Invitation;
 use quorate_net::agent::{AgentKey, PublicKey};
-use quorate_node::join::{self};
+use quorate_node::join;
 use quorate_runtime::clock::Clock;
 use serde::Serialize;
 

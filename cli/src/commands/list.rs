@@ -112,7 +112,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         output.text(&table.to_string())?;
         let certified = records.checkpoint();
         listing.end(&Tail { complete, verified: true, checkpoint: Checkpoint::of(certified) })?;
-        output.hint(&format!("{}; {}", text::count(count, "record"), text::certified_by(certified)));
+        output.hint(&format!("{}; {}", text::count(count, "record"), output.proof(Some(certified))));
         if !complete {
             output.warn(&text::cut_off(count, "record"));
         }

@@ -11,7 +11,7 @@ use crate::args::{ArtifactArgs, Global, RecordArgs};
 use crate::error::{CliError, Exit};
 use crate::membership;
 use crate::output::notary::Timed;
-use crate::output::{Table, text, time};
+use crate::output::{Output, Table, text, time};
 use crate::session::online;
 
 /// Up to this many artifacts are listed one by one for people; documents always list all.
@@ -85,12 +85,12 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         let report =
             Notarization::new(&session.ledger_name, &recorded, &options.claim, args.receipt_dir.as_deref());
         let document = Timed { report, seconds: time::seconds_exact(elapsed) };
-        session.output.result("notarization", &document, |_| describe(&recorded, elapsed))
+        session.output.result("notarization", &document, |_| describe(&recorded, elapsed, session.output))
     })
 }
 
 /// The result of `notarize`, `untrust` or `unsupport`, for people.
-pub(super) fn describe(recorded: &Recorded, elapsed: Duration) -> String {
+pub(super) fn describe(recorded: &Recorded, elapsed: Duration, output: Output) -> String {
     let Recorded { artifacts, status, .. } = recorded;
     let mut table = Table::new(["SHA-256", "NAME", "INDEX", "REVISION"]);
     for artifact in artifacts.all().iter().filter(|_| artifacts.all().len() <= LISTED) {
@@ -106,8 +106,10 @@ pub(super) fn describe(recorded: &Recorded, elapsed: Duration) -> String {
         same => format!(" ({} with the same bytes)", text::thousands(same)),
     };
     let transactions = text::count(recorded.transactions, "transaction");
-    let proof =
-        recorded.checkpoint.as_deref().map_or_else(|| "nothing was written".to_owned(), text::certified_by);
+    let proof = recorded
+        .checkpoint
+        .as_deref()
+        .map_or_else(|| "nothing was written".to_owned(), |it| output.proof(Some(it)));
     format!("{table}{done} {all}{same} in {}, {transactions}; {proof}\n", time::seconds(elapsed))
 }
 

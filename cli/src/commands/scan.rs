@@ -143,7 +143,7 @@ async fn list(session: &Session, args: &Args, query: Query, head: &Head) -> Resu
         next = if complete { scan.next_page().await? } else { None };
     }
     output.text(&table.to_string())?;
-    let proof = text::proof(checkpoint.as_deref());
+    let proof = output.proof(checkpoint.as_deref());
     let checkpoint = checkpoint.as_deref().map(Checkpoint::of);
     listing.end(&Tail { complete, verified: checkpoint.is_some(), checkpoint })?;
     output.hint(&format!("{}; {proof}", text::count(count, "key")));

@@ -105,7 +105,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             text::count(count, "row"),
             copy::in_ledgers(&updated.coverage),
             updated.checkpoint.checkpoint().origin,
-            text::certified_by(&updated.checkpoint)
+            session.output.proof(Some(&updated.checkpoint))
         ));
         Ok(Exit::Done)
     })

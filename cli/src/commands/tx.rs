@@ -105,7 +105,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
                 "the author logged in with a token: `quorate access logins --key {key}` shows who it was"
             ));
         }
-        session.output.hint(&text::certified_by(certified));
+        session.output.hint_proof(Some(certified));
         Ok(Exit::Done)
     })
 }

@@ -13,7 +13,7 @@ use crate::copy::LocalCopy;
 use crate::error::{CliError, Exit};
 use crate::output::impact::{component, coverage, short_digest, warn};
 use crate::output::notary::Timed;
-use crate::output::{Table, text, time};
+use crate::output::{Output, Table, text, time};
 use crate::session::{Session, online};
 
 mod choice;
@@ -114,7 +114,9 @@ async fn run(global: &Global, session: &Session, args: &Args, status: Status) ->
     let conclusion = require_right_ledger(session, withdrawal.check_ledger(&to)).await?;
     if args.dry_run {
         let report = withdrawal.before_write(&to, args.copy.artifacts(session).await?).await?;
-        session.output.result("impact", &report, |report| stops(report, "would stop", usize::MAX))?;
+        session
+            .output
+            .result("impact", &report, |report| stops(report, "would stop", usize::MAX, session.output))?;
         warn(&report, session.output);
         session.output.hint("nothing was written; to record it, leave out --dry-run");
         return conclusion;
@@ -128,7 +130,7 @@ async fn run(global: &Global, session: &Session, args: &Args, status: Status) ->
     let report = Notarization::new(&session.ledger_name, &recorded, &claim, None);
     // People see at once that the write has succeeded, whereas a document has to wait for all of its fields.
     if !session.output.is_document() {
-        session.output.text(&(describe(&recorded, elapsed) + &advisories(&report.ranges)))?;
+        session.output.text(&(describe(&recorded, elapsed, session.output) + &advisories(&report.ranges)))?;
     }
     let impact = after_write(session, withdrawal, &to).await;
     if session.output.is_document() {
@@ -138,7 +140,7 @@ async fn run(global: &Global, session: &Session, args: &Args, status: Status) ->
             .result("retraction", &Retraction { recorded, impact: impact.as_ref() }, |_| String::new())?;
     } else if let Some(document) = &impact {
         // The write has succeeded, so a reader that has left since is no failure.
-        session.output.text(&stops(document, "stops", LISTED)).ok();
+        session.output.text(&stops(document, "stops", LISTED, session.output)).ok();
     }
     impact.iter().for_each(|report| warn(report, session.output));
     conclusion
@@ -169,7 +171,7 @@ fn advisories(ranges: &[WrittenRange]) -> String {
     ranges.chunk_by(|one, next| one.advisory == next.advisory).map(line).collect()
 }
 
-fn stops(document: &ImpactReport, verb: &str, limit: usize) -> String {
+fn stops(document: &ImpactReport, verb: &str, limit: usize, output: Output) -> String {
     let artifacts = &document.impact.artifacts;
     // An artifact that is exempt from this withdrawal can be refused for another reason.
     let stopped: Vec<_> = artifacts.iter().filter(|it| it.findings.iter().any(|it| it.stopped)).collect();
@@ -189,5 +191,8 @@ fn stops(document: &ImpactReport, verb: &str, limit: usize) -> String {
     };
     let more = if stopped.len() > limit { "; `quorate impact` lists all of them" } else { "" };
     let (count, ledger) = (text::count(stopped.len(), "artifact"), &document.ledger);
-    format!("in the ledger {ledger}, this {verb} {count}{exempt}{more}\n{table}{}\n", coverage(document))
+    format!(
+        "in the ledger {ledger}, this {verb} {count}{exempt}{more}\n{table}{}\n",
+        coverage(document, output)
+    )
 }

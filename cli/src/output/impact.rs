@@ -11,7 +11,7 @@ pub(crate) const AWAITS_ACCEPTANCE: &str = "the cluster was restored and may hav
     administrator runs `quorate backup reconcile` and `quorate backup accept` (docs/operations/restore.md)";
 
 /// Says what was searched and what is not known.
-pub(crate) fn coverage(report: &ImpactReport) -> String {
+pub(crate) fn coverage(report: &ImpactReport, output: Output) -> String {
     let Impact { searched, without_sbom, .. } = report.impact;
     let unknown = match without_sbom {
         0 => String::new(),
@@ -25,7 +25,7 @@ pub(crate) fn coverage(report: &ImpactReport) -> String {
         "searched {} as of {}, {}{unknown}",
         text::count(searched, "SBOM"),
         report.checkpoint.origin,
-        text::certified_by(&report.certified)
+        output.proof(Some(&report.certified))
     )
 }
 

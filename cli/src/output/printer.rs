@@ -4,6 +4,7 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
+use quorate_client::CertifiedCheckpoint;
 use serde::Serialize;
 
 use super::{json, text};
@@ -24,12 +25,34 @@ pub(crate) enum Format {
 pub(crate) struct Output {
     format: Format,
     quiet: bool,
+    verbose: bool,
 }
 
 impl Output {
     /// In this format; `quiet` keeps hints and summaries off stderr, never warnings or errors.
     pub(crate) const fn new(format: Format, quiet: bool) -> Self {
-        Self { format, quiet }
+        Self { format, quiet, verbose: false }
+    }
+
+    /// With `verbose`, results name the checkpoint that proves them.
+    pub(crate) const fn verbose(self, verbose: bool) -> Self {
+        Self { verbose, ..self }
+    }
+
+    /// What proves a result, or that nothing does. The size and the cosigners are shown only with `--verbose`.
+    pub(crate) fn proof(&self, certified: Option<&CertifiedCheckpoint>) -> String {
+        match certified {
+            None => "unverified: reported by one node".to_owned(),
+            Some(certified) if self.verbose => text::certified_by(certified),
+            Some(_) => "certified".to_owned(),
+        }
+    }
+
+    /// The same as a line of its own, which is omitted if it says nothing unusual.
+    pub(crate) fn hint_proof(&self, certified: Option<&CertifiedCheckpoint>) {
+        if self.verbose || certified.is_none() {
+            self.hint(&self.proof(certified));
+        }
     }
 
     pub(super) const fn format(&self) -> Format {

@@ -17,11 +17,6 @@ pub(crate) fn certified_by(certified: &CertifiedCheckpoint) -> String {
     format!("certified at size {} by {}", certified.checkpoint().size, names.join(", "))
 }
 
-/// What proves an answer, or that nothing does.
-pub(crate) fn proof(certified: Option<&CertifiedCheckpoint>) -> String {
-    certified.map_or_else(|| "unverified: reported by one node".to_owned(), certified_by)
-}
-
 /// The part of a node's name after its cluster: `node/1`. The whole name of any other cosigner.
 fn short_name(name: &str) -> String {
     let short = name.rfind("/node/").map_or(name, |place| &name[place + 1..]);
