@@ -12,7 +12,7 @@
 //! * [`signer`]: cosigns locally computed roots, and collects the cosignatures of the other nodes
 //! * [`quorate_net::agent`]: uses a cosigner key held by another process
 //! * [`witness`]: requests cosignatures from external witnesses
-//! * [`membership`]: tracks and changes the cluster's members
+//! * [`membership`]: tracks and changes the cluster's members; `ledger_admin`: freezes, thaws and drops ledgers
 //! * [`quorate_net::tls`], [`peer`], [`quorate_net::http`], [`api`]: authenticate connections and serve peers and clients
 //! * [`audit_trail`]: records administrative actions and denied calls in the ledger `_audit`
 //! * [`oidc`]: verifies the tokens of identity providers
@@ -40,6 +40,7 @@ pub mod evidence;
 mod headroom;
 pub mod health;
 pub mod join;
+mod ledger_admin;
 pub mod lifecycle;
 pub mod membership;
 mod oidc;

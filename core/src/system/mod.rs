@@ -9,8 +9,11 @@
 //! | frozen and dropped ledgers | [`frozen`], [`dropped`] |
 //! | the cluster that this one continues, and the acceptance of a restore | [`lineage`], [`restore`] |
 //! | the features in use | [`features`] |
+//!
+//! [`change`] computes the records that an administrator's request writes, for the leader and for the client that signs them.
 
 pub mod access;
+pub mod change;
 pub mod dropped;
 pub mod epochs;
 pub mod features;

@@ -11,7 +11,7 @@ use quorate_core::system::hardening::HardeningError;
 use quorate_core::{
     position::{LogIndex, Revision},
     seal::SealError,
-    system::dropped::DroppedLedger,
+    system::{change::ChangeError, dropped::DroppedLedger},
 };
 use quorate_ledger::{
     access::Denial,
@@ -351,17 +351,18 @@ impl From<Refusal> for Problem {
     fn from(refusal: Refusal) -> Self {
         let text = refusal.to_string();
         Self::Refused(match refusal {
-            Refusal::Unknown(_) => Reason::UnknownNode.refuse(text),
-            Refusal::Removed { .. } => Reason::NodeRemoved.refuse(text),
-            Refusal::State(_) => Reason::NodeState.refuse(text),
-            Refusal::Epoch { .. } => Reason::EpochChanged.refuse(text),
+            Refusal::Change(ChangeError::UnknownNode(_)) => Reason::UnknownNode.refuse(text),
+            Refusal::Change(ChangeError::Removed { .. }) => Reason::NodeRemoved.refuse(text),
+            Refusal::Change(ChangeError::Epoch { .. }) => Reason::EpochChanged.refuse(text),
+            Refusal::Change(ChangeError::Freeze { .. }) => Reason::FreezeChanged.refuse(text),
+            Refusal::Change(ChangeError::Leaving(_) | ChangeError::NoReplacement { .. })
+            | Refusal::State(_) => Reason::NodeState.refuse(text),
             Refusal::UnderWay(_) => Reason::ChangeUnderWay.refuse(text),
             Refusal::Behind { .. } => Reason::NotCaughtUp.refuse(text),
             Refusal::Quorum(_) => Reason::WouldLoseQuorum.refuse(text),
             Refusal::UnknownLedger(_) => with_field(Reason::UnknownLedger, "ledger", text),
             Refusal::NotFreezable(_) => with_field(Reason::NotFreezable, "ledger", text),
             Refusal::ReasonTooLong { .. } => with_field(Reason::FreezeReasonTooLong, "reason", text),
-            Refusal::Freeze { .. } => Reason::FreezeChanged.refuse(text),
             Refusal::Dropped(_) => with_field(Reason::LedgerDropped, "ledger", text),
             Refusal::NotFrozen(_) => with_field(Reason::NotFrozen, "ledger", text),
             Refusal::OtherArchive { .. } => Reason::ArchiveMismatch.refuse(text),

@@ -7,7 +7,7 @@
 use quorate_core::position::{Epoch, NodeId};
 use quorate_ledger::registry::{NodeRecord, NodeState, Registry};
 
-use super::{MembershipService, known_peers::unrecorded_moves, refusal::Refusal, service::known};
+use super::{MembershipService, known_peers::unrecorded_moves, refusal::Refusal, service::planning};
 use crate::config::addresses::check_address;
 
 /// Where a node is reached from now on.
@@ -28,19 +28,18 @@ impl MembershipService {
     pub async fn move_nodes(&self, moves: &[Move], expected: u64) -> Result<Epoch, Refusal> {
         let _one_at_a_time = self.alone().await;
         let registry = self.lead().await?;
-        let now = self.proposer().now();
-        let mut records = Vec::new();
         for Move { node, client, peer } in moves {
             for address in [client, peer] {
                 check_address(address)
                     .map_err(|problem| Refusal::State(format!("node {node}: {problem}")))?;
             }
-            records.extend(known(&registry, *node)?.moved_to(client, peer, now));
         }
+        let moves = moves.iter().map(|to| (to.node, &*to.client, &*to.peer));
+        let records = planning(&registry, expected).move_nodes(moves, self.proposer().now())?;
         if records.is_empty() {
             return Ok(registry.epoch());
         }
-        self.may_change(&registry, expected).await?;
+        self.may_change().await?;
         self.change(&registry, &records).await
     }
 

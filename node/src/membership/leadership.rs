@@ -8,7 +8,7 @@ use quorate_core::position::NodeId;
 
 use super::{
     refusal::Refusal,
-    service::{MembershipService, known},
+    service::{MembershipService, planning},
 };
 use crate::consensus::{self, Role};
 
@@ -41,7 +41,7 @@ impl MembershipService {
     pub(crate) async fn depose(&self, node: NodeId, undo: bool) -> Result<Option<NodeId>, Refusal> {
         let consensus = self.consensus();
         if !undo {
-            known(&self.registry(), node)?;
+            planning(&self.registry(), 0).present(node)?;
             let mut voters = self.status().membership.configs.into_iter().flatten();
             if voters.all(|voter| voter == node.get() || consensus.is_deposed(voter)) {
                 return Err(Refusal::State(format!(

@@ -5,9 +5,9 @@
 //! whose blocks and cosignatures count, who is admitted on the peer port, the addresses of the nodes, and who
 //! votes.
 //!
-//! A request of an operator becomes a transaction there: it registers, promotes or removes a node. The leader
-//! carries it out step by step; the next step follows from the records and from Raft's configuration alone
-//! ([`plan`]), so a new leader continues where the old one stopped. Adding: registered → learner → caught up
+//! A request of an operator becomes a transaction there, with the records of [`quorate_core::system::change`]: it registers,
+//! promotes or removes a node. The leader carries it out step by step; the next step follows from the records and from Raft's
+//! configuration alone ([`plan`]), so a new leader continues where the old one stopped. Adding: registered → learner → caught up
 //! → in the cosigner set, certified by the old and the new set → voter. Removing: leadership transferred → no
 //! voter → out of the cosigner set → certified by both sets → forgotten by Raft. So a voter is always in the
 //! cosigner set before it can lead, and a node that leaves the set no longer votes.
@@ -22,8 +22,6 @@
 //! | `removal` | removes a node, with the approval that clients verify |
 //! | [`addresses`] | records where nodes are that moved |
 //! | `leadership` | moves leadership through any node |
-//! | [`freeze`] | freezes and thaws ledgers |
-//! | [`drop_ledger`] | drops frozen ledgers that are archived |
 //! | [`refusal`] | why a change is refused |
 //! | [`follow`] | follows the applied state: addresses, and whether this node was removed |
 //! | [`archive`] | asks other nodes for missing proofs of epochs |
@@ -34,9 +32,7 @@ pub(crate) mod addresses;
 pub(crate) mod archive;
 pub(crate) mod certifiable;
 pub(crate) mod driver;
-pub(crate) mod drop_ledger;
 pub(crate) mod follow;
-pub(crate) mod freeze;
 pub(crate) mod known_peers;
 mod leadership;
 pub(crate) mod plan;
@@ -47,8 +43,6 @@ pub(crate) mod service;
 mod start;
 
 pub use addresses::Move;
-pub use drop_ledger::Dropping;
-pub use freeze::{Freezing, Frozen};
 pub use refusal::Refusal;
 pub use service::MembershipService;
 pub(crate) use start::start;

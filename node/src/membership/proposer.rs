@@ -18,7 +18,7 @@ use crate::{
     sequencer::{Sequencer, system_records},
 };
 
-pub(super) struct Proposer<'a> {
+pub(crate) struct Proposer<'a> {
     pub(super) sequencer: &'a Sequencer,
     pub(super) clock: &'a Clock,
     pub(super) signature: Option<&'a AdminSignature>,
@@ -31,7 +31,7 @@ impl Proposer<'_> {
     }
 
     /// Commits records if the conditions hold.
-    pub(super) async fn submit(
+    pub(crate) async fn submit(
         &self,
         records: Vec<(Vec<u8>, Vec<u8>)>,
         conditions: Vec<Precondition>,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quorate_core::{
     name::LedgerName,
     position::{NodeId, TreeSize},
-    system::{dropped::DroppedLedger, hardening::HardeningError},
+    system::{change::ChangeError, dropped::DroppedLedger, hardening::HardeningError},
 };
 
 use crate::{
@@ -17,26 +17,10 @@ use crate::{
 /// Nothing was changed, unless the outcome is unknown.
 #[derive(Debug, thiserror::Error)]
 pub enum Refusal {
-    #[error(
-        "node {0} is not a node of this cluster and never was: `quorate member list` lists the nodes; `quorate member invite` \
-         invites a new one"
-    )]
-    Unknown(NodeId),
-    #[error(
-        "node {node} was removed in epoch {epoch}: a removed node never comes back; let its machine join as a new node (`quorate member invite`)"
-    )]
-    Removed {
-        node: NodeId,
-        /// The first epoch without it.
-        epoch: u64,
-    },
+    #[error(transparent)]
+    Change(#[from] ChangeError),
     #[error("{0}")]
     State(String),
-    #[error(
-        "epoch {expected} was expected, but epoch {found} is in force: the membership was changed concurrently; check \
-         `quorate member list` before you retry"
-    )]
-    Epoch { expected: u64, found: u64 },
     #[error(
         "another change of the members is under way ({0}): wait until it is done (`quorate member list`), then ask again"
     )]
@@ -59,11 +43,6 @@ pub enum Refusal {
     NotFreezable(LedgerName),
     #[error("the reason has {bytes} bytes, but only {most} are allowed: shorten it")]
     ReasonTooLong { bytes: usize, most: usize },
-    #[error(
-        "the freeze of ledger {ledger} was expected at revision {expected}, but is at {found}: it was frozen or thawed \
-         concurrently; check `quorate ledger show {ledger}` before you retry"
-    )]
-    Freeze { ledger: LedgerName, expected: u64, found: u64 },
     #[error("{0}; a drop is final")]
     Dropped(Arc<DroppedLedger>),
     #[error("ledger {0} is not frozen, so it cannot be dropped: freeze it and archive it first")]

@@ -5,13 +5,15 @@
 //! attributes, because a new field would stop the nodes of earlier releases.
 
 use bytes::Bytes;
-use prost::Message as _;
-use quorate_core::position::{Epoch, NodeId};
+use quorate_core::{
+    position::{Epoch, NodeId},
+    system::change::node_write,
+};
 use quorate_ledger::registry::{NodeRecord, NodeState, node_key};
 
 use super::{
     refusal::Refusal,
-    service::{MembershipService, set_change},
+    service::{MembershipService, planning, set_change, with_records},
 };
 use crate::store::{faults::StoreFault, state::StoredContent};
 
@@ -23,24 +25,17 @@ impl MembershipService {
     pub async fn remove(&self, node: NodeId, expected: u64, approval: Bytes) -> Result<Epoch, Refusal> {
         let _one_at_a_time = self.alone().await;
         let registry = self.lead().await?;
-        let Some(record) = registry.node(node) else {
-            return Err(Refusal::Unknown(node));
-        };
-        let Some(removal) = record.removal(registry.epoch().get()) else {
+        let (in_record, attributes) =
+            if self.is_hardened() { (Some(approval), Bytes::new()) } else { (None, approval) };
+        let records = planning(&registry, expected).remove(node, in_record)?;
+        if records.is_empty() {
             return Ok(registry.epoch());
-        };
-        if record.cosigns() {
-            self.may_change(&registry, expected).await?;
-            self.keeps_quorum(&registry.with(removal.clone())).await?;
-        } else {
-            self.expect(&registry, expected)?;
         }
-        let writes = |record: NodeRecord| vec![(node_key(node), record.encode_to_vec())];
-        if self.is_hardened() {
-            self.write(&registry, writes(removal.approved(approval))).await?;
-        } else {
-            self.write_with_attributes(&registry, writes(removal), approval).await?;
+        if registry.node(node).is_some_and(NodeRecord::cosigns) {
+            self.may_change().await?;
+            self.keeps_quorum(&with_records(&registry, &records)).await?;
         }
+        self.write_with_attributes(&registry, records.iter().map(node_write).collect(), attributes).await?;
         Ok(registry.epoch())
     }
 

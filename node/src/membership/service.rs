@@ -20,13 +20,15 @@ use prost::Message;
 use quorate_core::{
     position::{Epoch, Micros, NodeId},
     precondition::Precondition,
-    system::hardening::{AdminSignature, HardeningError},
+    system::{
+        change::{ChangeError, MemberPlan, node_write},
+        hardening::{AdminSignature, HardeningError},
+    },
 };
 use quorate_ledger::{
     outcome::{Rejection, RequestOutcome},
     registry::{
         COSIGNERS_KEY, InvitationRecord, NodeRecord, NodeState, Registry, SECRET_LEN, invitation_key,
-        node_key,
     },
 };
 use quorate_proto::peer::v1 as pb;
@@ -107,7 +109,7 @@ impl MembershipService {
         Self(Arc::clone(&self.0), signature)
     }
 
-    pub(super) fn proposer(&self) -> Proposer<'_> {
+    pub(crate) fn proposer(&self) -> Proposer<'_> {
         Proposer { sequencer: &self.0.sequencer, clock: &self.0.node.clock, signature: self.1.as_deref() }
     }
 
@@ -230,12 +232,12 @@ impl MembershipService {
     }
 
     /// Held while a change is judged and committed.
-    pub(super) async fn alone(&self) -> MutexGuard<'_, ()> {
+    pub(crate) async fn alone(&self) -> MutexGuard<'_, ()> {
         self.0.judging.lock().await
     }
 
     /// Refuses if this node does not lead, and makes sure that it has seen everything agreed on before.
-    pub(super) async fn lead(&self) -> Result<Arc<Registry>, Refusal> {
+    pub(crate) async fn lead(&self) -> Result<Arc<Registry>, Refusal> {
         let status = self.status();
         if status.role != Role::Leader {
             return Err(SubmitError::NotLeader { leader: status.leader.map(NodeId::new) }.into());
@@ -280,7 +282,7 @@ impl MembershipService {
         let id = NodeId::new(record.node_id);
         match registry.node(id) {
             Some(known) if known.standing() == NodeState::Removed => {
-                return Err(Refusal::Removed { node: id, epoch: known.removed_in_epoch });
+                return Err(ChangeError::Removed { node: id, epoch: known.removed_in_epoch }.into());
             }
             Some(known) if known.in_state(NodeState::Joining) == *record => {}
             Some(_) => {
@@ -289,7 +291,7 @@ impl MembershipService {
                      node, once; ask for a new one"
                 )));
             }
-            None => match self.write(&registry, vec![(node_key(id), record.encode_to_vec())]).await {
+            None => match self.write(&registry, vec![node_write(record)]).await {
                 // The key of the invitation signs in an administrator's place.
                 Err(Refusal::Hardening(HardeningError::SignatureRequired { .. })) => {
                     return Err(Refusal::Rules(format!(
@@ -310,17 +312,7 @@ impl MembershipService {
     pub async fn promote(&self, node: NodeId, expected: u64) -> Result<Epoch, Refusal> {
         let _one_at_a_time = self.0.judging.lock().await;
         let registry = self.lead().await?;
-        let record = known(&registry, node)?;
-        match record.standing() {
-            NodeState::Member => return Ok(registry.epoch()),
-            NodeState::Leaving => {
-                return Err(Refusal::State(format!("node {node} is being removed, and never comes back")));
-            }
-            _ => {}
-        }
-        self.may_change(&registry, expected).await?;
-        self.is_ready(&registry, node, None).await?;
-        self.change(&registry, &[record.in_state(NodeState::Member)]).await
+        self.admit(&registry, node, &planning(&registry, expected).promote(node)?).await
     }
 
     /// Makes one node a member and removes another, in one step. Returns the epoch that is then in force.
@@ -330,26 +322,23 @@ impl MembershipService {
     pub async fn replace(&self, old: NodeId, new: NodeId, expected: u64) -> Result<Epoch, Refusal> {
         let _one_at_a_time = self.0.judging.lock().await;
         let registry = self.lead().await?;
-        let coming = known(&registry, new)?;
-        let Some(going) = registry.node(old) else {
-            return Err(Refusal::Unknown(old));
-        };
-        let over = matches!(going.standing(), NodeState::Leaving | NodeState::Removed);
-        match (coming.standing(), over) {
-            (NodeState::Member, true) => return Ok(registry.epoch()),
-            (NodeState::Joining, false) if going.standing() == NodeState::Member => {}
-            (state, _) => {
-                return Err(Refusal::State(format!(
-                    "a joining node replaces a member: node {new} is {}, node {old} is {}",
-                    state.name(),
-                    going.standing().name()
-                )));
-            }
+        self.admit(&registry, new, &planning(&registry, expected).replace(old, new)?).await
+    }
+
+    /// Commits the records that make `node` a member, if it has caught up and the voters would then have a quorum.
+    async fn admit(
+        &self,
+        registry: &Registry,
+        node: NodeId,
+        records: &[NodeRecord],
+    ) -> Result<Epoch, Refusal> {
+        if records.is_empty() {
+            return Ok(registry.epoch());
         }
-        self.may_change(&registry, expected).await?;
-        self.is_ready(&registry, new, Some(going)).await?;
-        let changed = [coming.in_state(NodeState::Member), going.in_state(NodeState::Leaving)];
-        self.change(&registry, &changed).await
+        self.may_change().await?;
+        self.has_caught_up(registry, node)?;
+        self.keeps_quorum(&with_records(registry, records)).await?;
+        self.change(registry, records).await
     }
 
     /// Transfers leadership, to the voter that has got furthest if none is named. Returns the new leader.
@@ -364,7 +353,7 @@ impl MembershipService {
             Some(to) if to == me => return Ok(me),
             Some(to) if status.membership.is_voter(to.get()) => BTreeSet::from([to.get()]),
             Some(to) => {
-                known(&registry, to)?;
+                planning(&registry, 0).present(to)?;
                 return Err(Refusal::State(format!("node {to} does not vote, and cannot lead")));
             }
             None => voters(&status.membership).into_iter().filter(|id| *id != me.get()).collect(),
@@ -409,9 +398,8 @@ impl MembershipService {
         Ok(())
     }
 
-    /// Refuses a change while another one is under way, or if the caller expected a different epoch.
-    pub(super) async fn may_change(&self, registry: &Registry, expected: u64) -> Result<(), Refusal> {
-        self.expect(registry, expected)?;
+    /// Refuses a change while another one is under way.
+    pub(super) async fn may_change(&self) -> Result<(), Refusal> {
         let is_free = |certified| match self.look(&self.registry(), certified, |situation| situation.next()) {
             // These do not change who votes or cosigns.
             Step::Nothing | Step::AddLearner(_) | Step::Readdress(_) | Step::Forget(_) => Ok(()),
@@ -432,21 +420,7 @@ impl MembershipService {
         self.is_certified().await
     }
 
-    pub(super) fn expect(&self, registry: &Registry, expected: u64) -> Result<(), Refusal> {
-        let found = registry.epoch().get();
-        if expected == 0 || expected == found {
-            return Ok(());
-        }
-        Err(Refusal::Epoch { expected, found })
-    }
-
-    /// Refuses unless the node has caught up, and the voters would have a quorum with it and without `old`.
-    async fn is_ready(
-        &self,
-        registry: &Registry,
-        node: NodeId,
-        old: Option<&NodeRecord>,
-    ) -> Result<(), Refusal> {
+    fn has_caught_up(&self, registry: &Registry, node: NodeId) -> Result<(), Refusal> {
         let behind = self.look(registry, true, |situation| {
             if situation.is_close(node.get()) {
                 return None;
@@ -463,14 +437,7 @@ impl MembershipService {
                 }
             })
         });
-        if let Some(why) = behind {
-            return Err(Refusal::Behind { node, why });
-        }
-        let mut after = registry.with(known(registry, node)?.in_state(NodeState::Member));
-        if let Some(old) = old {
-            after = after.with(old.in_state(NodeState::Leaving));
-        }
-        self.keeps_quorum(&after).await
+        behind.map_or(Ok(()), |why| Err(Refusal::Behind { node, why }))
     }
 
     /// Refuses if the remaining voters could not commit anything, or if a removal could not be certified.
@@ -515,7 +482,7 @@ impl MembershipService {
         match self.proposer().submit_with_attributes(documents, attributes, unchanged).await? {
             RequestOutcome::Committed(_) | RequestOutcome::Known { .. } => Ok(()),
             RequestOutcome::Rejected(Rejection::Precondition { .. }) => {
-                Err(Refusal::Epoch { expected, found: self.registry().epoch().get() })
+                Err(ChangeError::Epoch { expected, found: self.registry().epoch().get() }.into())
             }
             RequestOutcome::Rejected(Rejection::Malformed { problem, .. }) => Err(Refusal::Rules(problem)),
             RequestOutcome::Rejected(rejection) => Err(Refusal::Rules(rejection.to_string())),
@@ -556,23 +523,16 @@ impl MembershipService {
 
 /// The writes of the cosigner set that follows from these records, and then of the records.
 pub(super) fn set_change(registry: &Registry, records: &[NodeRecord]) -> Vec<(Vec<u8>, Vec<u8>)> {
-    let after = records.iter().fold(registry.clone(), |registry, record| registry.with(record.clone()));
-    let mut writes = vec![(COSIGNERS_KEY.to_vec(), after.next_set().encode_to_vec())];
-    for record in records {
-        writes.push((node_key(NodeId::new(record.node_id)), record.encode_to_vec()));
-    }
-    writes
+    let set = (COSIGNERS_KEY.to_vec(), with_records(registry, records).next_set().encode_to_vec());
+    std::iter::once(set).chain(records.iter().map(node_write)).collect()
 }
 
-/// Finds a node that is not removed.
-pub(super) fn known(registry: &Registry, node: NodeId) -> Result<&NodeRecord, Refusal> {
-    match registry.node(node) {
-        None => Err(Refusal::Unknown(node)),
-        Some(record) if record.standing() == NodeState::Removed => {
-            Err(Refusal::Removed { node, epoch: record.removed_in_epoch })
-        }
-        Some(record) => Ok(record),
-    }
+pub(super) fn with_records(registry: &Registry, records: &[NodeRecord]) -> Registry {
+    records.iter().fold(registry.clone(), |registry, record| registry.with(record.clone()))
+}
+
+pub(super) fn planning(registry: &Registry, expected_epoch: u64) -> MemberPlan<'_> {
+    MemberPlan { nodes: registry.nodes(), epoch: registry.epoch().get(), expected_epoch }
 }
 
 /// The ids of all voters.

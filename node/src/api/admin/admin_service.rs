@@ -7,6 +7,7 @@ use quorate_core::{
     name::LedgerName,
     position::{Epoch, NodeId, TreeSize},
     system::{
+        change::Freezing,
         dropped::{MAX_LOCATION, is_location},
         hardening::HardeningError,
     },
@@ -24,7 +25,8 @@ use crate::{
         writes::ledgers,
     },
     consensus::{Progress, Role},
-    membership::{Dropping, Freezing, Frozen, MembershipService, Move},
+    ledger_admin::{Dropping, Frozen, drop_ledger, freeze},
+    membership::{MembershipService, Move},
 };
 
 type Answer<T> = Result<Response<T>, Status>;
@@ -147,7 +149,7 @@ impl Api {
     ) -> Result<v1::FreezeResponse, Problem> {
         let ledger = LedgerName::new(ledger).map_err(|error| Reason::LedgerInvalid.of("ledger", error))?;
         let asked = Freezing { ledger: &ledger, state, reason, expected };
-        let Frozen { freeze, size } = self.membership_for(caller)?.freeze(asked).await?;
+        let Frozen { freeze, size } = freeze(&self.membership_for(caller)?, asked).await?;
         Ok(v1::FreezeResponse { freeze: freeze.map(ledgers::freeze), size: size.get() })
     }
 
@@ -176,7 +178,7 @@ impl Api {
             archived: (TreeSize::new(asked.size), root),
             location: &asked.archive,
         };
-        let dropped = self.membership_for(caller)?.drop_ledger(dropping).await?;
+        let dropped = drop_ledger(&self.membership_for(caller)?, dropping).await?;
         Ok(v1::DropLedgerResponse { archive: dropped.location().to_owned() })
     }
 
