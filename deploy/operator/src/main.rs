@@ -19,7 +19,7 @@ mod plan;
 mod pod_status;
 
 use std::io::Write as _;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{Ipv6Addr, SocketAddr};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +28,7 @@ use anyhow::{Context as _, Result, bail};
 use clap::Parser;
 use kube::runtime::reflector::store::Writer;
 use kube_lease_manager::LeaseManagerBuilder;
-use tokio::net::TcpListener;
+use quorate_net::http::serve_monitoring;
 use tokio::signal::unix::{SignalKind, signal};
 
 use context::Context;
@@ -87,15 +87,10 @@ async fn run(args: Args) -> Result<()> {
     config.default_retry = false;
     let client = kube::Client::try_from(config)?;
     let (clusters, schedules) = (Writer::default(), Writer::default());
-    // [::] also accepts IPv4, but cannot be bound on machines that have IPv6 disabled.
-    let any = [(Ipv6Addr::UNSPECIFIED, 8080).into(), (Ipv4Addr::UNSPECIFIED, 8080).into()];
-    let addresses = args.http.as_ref().map_or(&any[..], std::slice::from_ref);
-    let listener = TcpListener::bind(addresses)
-        .await
-        .with_context(|| format!("--http: cannot listen on {addresses:?}"))?;
-    tokio::spawn(
-        Metrics { clusters: clusters.as_reader(), schedules: schedules.as_reader() }.serve(listener),
-    );
+    let metrics = Arc::new(Metrics { clusters: clusters.as_reader(), schedules: schedules.as_reader() });
+    // [::] also accepts IPv4, and falls back to it on machines that have IPv6 disabled.
+    let address = args.http.unwrap_or(SocketAddr::from((Ipv6Addr::UNSPECIFIED, 8080)));
+    tokio::spawn(serve_monitoring(address, metrics).await.context("--http")?);
 
     let assigns_users = cluster::platform::assigns_users(&client).await?;
     let instance = std::env::var("HOSTNAME").context("HOSTNAME should be the name of the Pod")?;

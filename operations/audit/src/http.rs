@@ -7,14 +7,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_core::name::LedgerName;
-use quorate_core::tree::tile::TileKind;
-use quorate_net::http::{self, Deadlines, HttpSource, ProbeAnswer, SourceError};
-use quorate_net::tls::{self, Limits, ListenError, Security};
+use quorate_net::http::{HttpSource, MetricsText, ProbeAnswer, SourceError, serve_monitoring};
+use quorate_net::tls::ListenError;
 
 use crate::{Listed, Overview, Progress};
-
-/// Half of them are served at a time.
-const CONNECTIONS: usize = 128;
 
 struct Audits {
     overview: Arc<Overview>,
@@ -30,14 +26,7 @@ pub async fn serve(
     overview: Arc<Overview>,
     shows_private: bool,
 ) -> Result<impl Future<Output = ()>, ListenError> {
-    let limits = Limits { connections: CONNECTIONS, ..Limits::default() };
-    let incoming = tls::listen("http", &address.to_string(), Security::Plaintext, limits).await?.incoming();
-    Ok(http::serve(
-        incoming,
-        Arc::new(Audits { overview, shows_private }),
-        Deadlines::default(),
-        std::future::pending(),
-    ))
+    serve_monitoring(address, Arc::new(Audits { overview, shows_private })).await
 }
 
 impl Audits {
@@ -65,25 +54,24 @@ impl HttpSource for Audits {
     }
 
     fn metrics(&self) -> String {
-        let (audits, mut text) = (self.overview.audits(), String::new());
+        let audits = self.overview.audits();
+        let mut text = MetricsText::default();
         for (metrics, is_of_all) in [(&SIZES[..], false), (&STATES[..], true)] {
-            for (metric, help, kind, value) in metrics {
-                text.push_str(&format!("# HELP {metric} {help}\n# TYPE {metric} {kind}\n"));
+            for &(name, help, kind, value) in metrics {
+                text.metric([name, kind, help]);
                 for audit in audits.iter().filter(|audit| is_of_all || self.is_shown(audit)) {
-                    let (label, value) = (self.label(audit), value(&audit.progress));
-                    text.push_str(&format!("{metric}{{ledger=\"{label}\"}} {value}\n"));
+                    text.sample(&[("ledger", self.label(audit))], value(&audit.progress));
                 }
             }
         }
-        let [metric, kind, help] = REPLICAS;
-        text.push_str(&format!("# HELP {metric} {help}\n# TYPE {metric} {kind}\n"));
+        text.metric(REPLICAS);
         for audit in &audits {
-            let (label, counts) = (self.label(audit), audit.progress.snapshot().standings);
-            for (standing, count) in ["agrees", "behind", "silent", "different"].iter().zip(counts) {
-                text.push_str(&format!("{metric}{{ledger=\"{label}\",standing=\"{standing}\"}} {count}\n"));
+            let counts = audit.progress.snapshot().standings;
+            for (standing, count) in ["agrees", "behind", "silent", "different"].into_iter().zip(counts) {
+                text.sample(&[("ledger", self.label(audit)), ("standing", standing)], count);
             }
         }
-        text
+        text.finish()
     }
 
     async fn checkpoint(&self, ledger: &LedgerName) -> Result<Bytes, SourceError> {
@@ -97,10 +85,6 @@ impl HttpSource for Audits {
         let note = audit.progress.snapshot().note;
         note.map(Bytes::from)
             .ok_or_else(|| SourceError::Unavailable("no checkpoint was cosigned yet".to_owned()))
-    }
-
-    async fn tile(&self, _: &LedgerName, _: TileKind, _: u64, _: u16) -> Result<Bytes, SourceError> {
-        Err(SourceError::NotFound("an auditor serves no tiles; the nodes do".to_owned()))
     }
 }
 

@@ -38,7 +38,11 @@ pub(super) async fn run(
     let (stop, stopping) = watch::channel(false);
     tokio::spawn(stop_on_signal(StopSignal::listen()?, stop, Arc::clone(&storage), output));
     if let Some(address) = listen {
-        tokio::spawn(Arc::clone(&metrics).serve(address).await.map_err(CliError::other)?);
+        tokio::spawn(
+            quorate_net::http::serve_monitoring(address, Arc::clone(&metrics))
+                .await
+                .map_err(CliError::other)?,
+        );
     }
     let encrypted = recipients.is_some();
     let follower = Follower::open(session.client.clone(), Arc::clone(&session.trust), storage, recipients)?;

@@ -16,10 +16,11 @@
 //! A tile never changes and may be cached permanently; a checkpoint must not be cached. Only GET and HEAD are allowed.
 //! The content comes from an [`HttpSource`]; this module knows paths, status codes, headers and limits: a bound on
 //! connections, and deadlines for a request's head, the answer and the whole connection, so that no client can occupy a
-//! connection indefinitely.
+//! connection indefinitely. The auditor, a continuous backup and the Kubernetes operator open the port with [`serve_monitoring`].
 
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
+mod monitoring;
 mod path;
 mod probe;
 mod respond;
@@ -29,6 +30,7 @@ mod source;
 #[cfg(test)]
 mod tests;
 
+pub use monitoring::{MetricsText, serve_monitoring};
 pub use probe::{ProbeResponse, probe};
 pub use server::{Deadlines, serve, serve_with};
 pub use source::{HttpSource, ProbeAnswer, SourceError};

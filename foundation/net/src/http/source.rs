@@ -1,6 +1,6 @@
 //! The interface to what the HTTP port serves.
 
-use std::future::Future;
+use std::future::{Future, ready};
 
 use bytes::Bytes;
 use quorate_core::{name::LedgerName, tree::tile::TileKind};
@@ -37,17 +37,21 @@ pub trait HttpSource: Send + Sync + 'static {
     fn metrics(&self) -> String;
 
     /// The newest certified checkpoint of a ledger, as a signed note.
-    fn checkpoint(&self, ledger: &LedgerName) -> impl Future<Output = Result<Bytes, SourceError>> + Send;
+    fn checkpoint(&self, _ledger: &LedgerName) -> impl Future<Output = Result<Bytes, SourceError>> + Send {
+        ready(Err(SourceError::NotFound("no checkpoints are served here; the nodes serve them".to_owned())))
+    }
 
     /// The first `width` (1 to 256) hashes or entries of tile `index`, which is below 2⁵⁶. The level of `kind` can be up to 63,
     /// which is higher than any tree.
     fn tile(
         &self,
-        ledger: &LedgerName,
-        kind: TileKind,
-        index: u64,
-        width: u16,
-    ) -> impl Future<Output = Result<Bytes, SourceError>> + Send;
+        _ledger: &LedgerName,
+        _kind: TileKind,
+        _index: u64,
+        _width: u16,
+    ) -> impl Future<Output = Result<Bytes, SourceError>> + Send {
+        ready(Err(SourceError::NotFound("no tiles are served here; the nodes serve them".to_owned())))
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -1,18 +1,10 @@
-//! The metrics and the readiness of a continuous backup, and the HTTP port that serves them.
+//! The metrics and the readiness of a continuous backup, for [`quorate_net::http::serve_monitoring`].
 
-use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
 use quorate_base::time::clock::Stopwatch;
-use quorate_core::name::LedgerName;
-use quorate_core::tree::tile::TileKind;
-use quorate_net::http::{self, Deadlines, HttpSource, ProbeAnswer, SourceError};
-use quorate_net::tls::{self, Limits, ListenError, Security};
-
-/// Half of them are served at a time.
-const CONNECTIONS: usize = 32;
+use quorate_net::http::{HttpSource, MetricsText, ProbeAnswer};
 
 /// The lag up to which a backup is ready.
 const READY_LAG: Duration = Duration::from_secs(10);
@@ -59,17 +51,6 @@ impl Metrics {
         self.state().complete_until.map(Stopwatch::elapsed)
     }
 
-    /// Listens on `address`. The returned future serves until it is dropped.
-    pub async fn serve(
-        self: Arc<Self>,
-        address: SocketAddr,
-    ) -> Result<impl Future<Output = ()>, ListenError> {
-        let limits = Limits { connections: CONNECTIONS, ..Limits::default() };
-        let incoming =
-            tls::listen("http", &address.to_string(), Security::Plaintext, limits).await?.incoming();
-        Ok(http::serve(incoming, self, Deadlines::default(), std::future::pending()))
-    }
-
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -87,19 +68,10 @@ impl HttpSource for Metrics {
     fn metrics(&self) -> String {
         let State { leaves, failures, .. } = *self.state();
         let lag = self.lag().map_or_else(|| "+Inf".to_owned(), |lag| format!("{:.3}", lag.as_secs_f64()));
-        let mut text = String::new();
-        for ([name, kind, help], value) in METRICS.iter().zip([lag, leaves.to_string(), failures.to_string()])
-        {
-            text.push_str(&format!("# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}\n"));
+        let mut text = MetricsText::default();
+        for (metric, value) in METRICS.into_iter().zip([lag, leaves.to_string(), failures.to_string()]) {
+            text.metric(metric).sample(&[], value);
         }
-        text
-    }
-
-    async fn checkpoint(&self, _: &LedgerName) -> Result<Bytes, SourceError> {
-        Err(SourceError::NotFound("a backup serves no checkpoints; the nodes do".to_owned()))
-    }
-
-    async fn tile(&self, _: &LedgerName, _: TileKind, _: u64, _: u16) -> Result<Bytes, SourceError> {
-        Err(SourceError::NotFound("a backup serves no tiles; the nodes do".to_owned()))
+        text.finish()
     }
 }
