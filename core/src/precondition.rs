@@ -2,6 +2,31 @@
 //!
 //! Clients build this type, authors sign it and replicas evaluate it. It has two encodings, which can also hold malformed
 //! values: `quorate.v1.Precondition` on the wire, and `quorate_ledger::block::Precondition` in a block.
+//!
+//! # Adding a precondition
+//!
+//! Add a variant here. The compiler then leads to these places:
+//!
+//! | place | what to add |
+//! |---|---|
+//! | `core/src/authorship.rs` | its number in the digest that an author signs |
+//! | `proto/src/convert/precondition.rs` | both directions of the wire encoding, after a new field of `Precondition.condition` in `proto/proto/quorate/v1/ledger.proto` |
+//! | `ledger/src/block.rs` | both directions of the block encoding, with a new tag in `Condition` and in the `tags` of the field that holds it |
+//! | `ledger/src/judge.rs` | its evaluation in `precondition_holds`; more facts about a key go into `Newest` and `outcome::KeyState` |
+//! | `ledger/tests/ledger/support/model.rs` | its evaluation in the independent model |
+//!
+//! The compiler does not find these:
+//!
+//! | place | what to add |
+//! |---|---|
+//! | `ledger/src/features.rs` | an entry in `Features::KNOWN`. Without it, a replica of an older release skips the unknown tag, rejects the request as malformed, and diverges |
+//! | `ledger/src/judge.rs` | the message in `check_precondition`, if some values are malformed |
+//! | `cli/src/args/write.rs` | the option `--if-…` |
+//! | `gateway/src/api/writes.rs`, `gateway/openapi.yaml` | the field of the JSON API |
+//! | `client/python/src/transaction.rs`, `client/python/python/quorate/_transaction.py` | the method `require_…` |
+//! | `client/go/write.go`, `client/go/internal/formats/request.go` | the function and its signed number; regenerate `client/go/quoratev1` |
+//! | `ledger/tests/ledger/histories.rs`, `tests/tests/signing_keys.rs` | random and signed requests that use it |
+//! | `docs/formats.md` | the block encoding, and the digest of a signed request |
 
 use prost::bytes::Bytes;
 

@@ -126,18 +126,7 @@ pub struct Precondition {
 
 /// What a precondition asks of its key.
 ///
-/// **A new condition** starts as a variant in `core/src/precondition.rs`. The compiler then finds its two encoders, its signed
-/// digest (`core/src/authorship.rs`) and its evaluation (`ledger/src/judge.rs`). It does not find these places:
-/// 1. `proto/proto/quorate/v1/ledger.proto`: `Precondition.condition`, which `node/src/api/validation/commit.rs` reads;
-/// 2. here, with a new tag, which `tags` of [`Precondition::condition`] must list too;
-/// 3. `check_precondition` in `ledger/src/judge.rs`, if some values are malformed; `judge::Newest` and `outcome::KeyState`, if
-///    it needs more facts about a key;
-/// 4. `cli/src/args/write.rs`: the option `--if-…`;
-/// 5. `client/python/src/transaction.rs` and `client/python/python/quorate/_transaction.py`;
-/// 6. the random requests of `ledger/tests/ledger/histories.rs`, and the signed ones of `tests/tests/signing_keys.rs`;
-/// 7. `docs/formats.md`: "Block", and the digest of a signed request;
-/// 8. [`Features::KNOWN`](crate::features::Features::KNOWN): a replica of an older release would skip the unknown tag, reject
-///    the request as malformed, and diverge from the others.
+/// [`quorate_core::precondition`] lists all places that a new condition touches.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Oneof)]
 pub enum Condition {
     /// The key exists: written, not deleted, not expired at the block's time.

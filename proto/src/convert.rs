@@ -47,5 +47,6 @@ pub use error::{WireError, WireProblem};
 pub use fixed::{path_from_wire, path_to_wire, salt_from_wire};
 pub use item::ItemParts;
 pub use open_rules::{OpenRule, refuse_open_rules};
+pub use precondition::InvalidCondition;
 #[cfg(feature = "grpc")]
 pub use status::{detail, status};

@@ -11,10 +11,23 @@
 //! term, and consensus refuses a proposal made for a term other than its own. *Crash between signing and
 //! appending:* a restarted node never leads again in the same term, so the signed block stays the only one.
 //!
-//! The queue is bounded in requests, bytes and time (`admission`); what exceeds a bound is refused at once. A
-//! request whose caller has given up goes into no block, and neither does one that a node would misread (`features`),
+//! A request whose caller has given up goes into no block, and neither does one that a node would misread (`features`),
 //! or the retry of a large one that is committed (`retries`).
-//! [`documents`] makes the transactions in `_system` that a node submits by itself.
+//! [`system_records`] makes the transactions in `_system` that a node submits by itself.
+//!
+//! # What bounds the memory of waiting writes
+//!
+//! `limits.queued_bytes` (128 MiB) does: a request takes its encoded size from that budget in `Sequencer::sequence`, and returns it
+//! when its block is proposed. A request that exceeds this or another bound of the queue is refused at once.
+//!
+//! | a write that is | is bounded by | in |
+//! |---|---|---|
+//! | being received | four times `limits.queued_bytes` for all requests, and `limits.message_bytes` for one | `api::limits::intake` |
+//! | in a call | `limits.calls` (8,192); a commit stream also by 1,024 requests and 16 MiB | `api::interface`, `api::writes::commit_stream` |
+//! | waiting for a block | `limits.queued_bytes`; `limits.queued_requests` (8,192), plus those of the open block | `run` |
+//! | | `limits.write_wait_ms` (500) of expected wait, except for the first 256 requests and for `_system` and `_audit` | `admission` |
+//! | proposed, not yet applied | `limits.blocks_in_flight` (2) blocks, or four more if the other nodes are far away | `run`, `pace` |
+//! | | `limits.block_requests` (4,096) and `limits.block_bytes` (8 MiB) for each block; a larger request has a block of its own | `gather` |
 
 mod admission;
 mod block_time;

@@ -1,6 +1,6 @@
-//! Preconditions. Only a node reads them from the wire, and it does so in its validation, which has a reason for each error.
+//! Preconditions. [`quorate_core::precondition`] lists all places that a new one touches.
 
-use quorate_core::position::Revision;
+use quorate_core::position::{LogIndex, Revision};
 use quorate_core::precondition::Precondition;
 
 use crate::v1::{self, precondition::Condition};
@@ -16,6 +16,33 @@ impl From<Precondition> for v1::Precondition {
             Precondition::NotModifiedAfter(key, index) => (key, Condition::NotModifiedAfter(index.get())),
         };
         Self { key, condition: Some(condition) }
+    }
+}
+
+/// Why a precondition on the wire asks nothing of its key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum InvalidCondition {
+    /// It has no condition, or one that this release does not know.
+    Missing,
+    /// It [chooses the author](v1::Precondition::act_as).
+    ActAs,
+    /// The field with this name is `false`.
+    False(&'static str),
+}
+
+impl TryFrom<v1::Precondition> for Precondition {
+    type Error = InvalidCondition;
+
+    fn try_from(v1::Precondition { key, condition }: v1::Precondition) -> Result<Self, InvalidCondition> {
+        match condition.ok_or(InvalidCondition::Missing)? {
+            Condition::MustExist(true) => Ok(Self::Exists(key)),
+            Condition::MustNotExist(true) => Ok(Self::Absent(key)),
+            Condition::RevisionEquals(revision) => Ok(Self::at_revision(key, revision)),
+            Condition::NotModifiedAfter(index) => Ok(Self::NotModifiedAfter(key, LogIndex::new(index))),
+            Condition::MustExist(false) => Err(InvalidCondition::False("must_exist")),
+            Condition::MustNotExist(false) => Err(InvalidCondition::False("must_not_exist")),
+            Condition::ActAs(_) => Err(InvalidCondition::ActAs),
+        }
     }
 }
 

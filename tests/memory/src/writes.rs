@@ -3,11 +3,12 @@
 use prost::Message as _;
 use quorate_core::authorship::SignedMeta;
 use quorate_core::name::LedgerName;
-use quorate_ledger::block::{self, Condition};
+use quorate_core::precondition::Precondition;
+use quorate_ledger::block;
 use quorate_ledger::marks;
 use quorate_ledger::outcome::{Rejection, RequestOutcome};
 use quorate_model::Shown;
-use quorate_proto::v1::{self, precondition, write};
+use quorate_proto::v1::{self, write};
 use tonic::{Code, Status};
 
 use crate::access;
@@ -115,12 +116,7 @@ fn to_write(asked: v1::Write) -> block::Write {
 }
 
 fn to_precondition(asked: v1::Precondition) -> block::Precondition {
-    let condition = asked.condition.map(|condition| match condition {
-        precondition::Condition::MustExist(flag) => Condition::MustExist(flag),
-        precondition::Condition::MustNotExist(flag) => Condition::MustNotExist(flag),
-        precondition::Condition::RevisionEquals(revision) => Condition::RevisionEquals(revision),
-        precondition::Condition::NotModifiedAfter(index) => Condition::NotModifiedAfter(index),
-        precondition::Condition::ActAs(_) => panic!("a cluster in memory has no logins"),
-    });
-    block::Precondition { key: asked.key, condition }
+    Precondition::try_from(asked)
+        .expect("a cluster in memory has no logins, and the client sends valid conditions")
+        .into()
 }

@@ -6,12 +6,12 @@ use quorate_core::{
     batch,
     entry::MAX_OPS,
     name::LedgerName,
-    position::{LogIndex, TreeSize},
+    position::TreeSize,
     precondition::Precondition,
     system::{access::AUDIT_LOGIN_PREFIX, login::LOGIN_PREFIX},
 };
 use quorate_ledger::block::{self, MAX_ATTRIBUTES, MAX_PRECONDITIONS};
-use quorate_proto::v1;
+use quorate_proto::{convert::InvalidCondition, v1};
 use tonic::Status;
 
 use super::field;
@@ -260,28 +260,22 @@ fn preconditions(mut preconditions: Vec<v1::Precondition>) -> Result<Vec<Precond
 }
 
 fn precondition(position: usize, precondition: v1::Precondition) -> Result<Precondition, Status> {
-    use v1::precondition::Condition as Asked;
     field::key(&precondition.key, || format!("preconditions[{position}].key"))?;
-    let untrue = |name: &str| {
-        let problem = "false: only true can be asked for; its opposite is another condition";
-        Reason::ConditionFalse.of(format!("preconditions[{position}].{name}"), problem)
-    };
-    let v1::Precondition { key, condition } = precondition;
-    Ok(match condition {
-        None => {
-            let problem = "no condition: say what must hold for the key";
-            return Err(Reason::ConditionMissing.of(format!("preconditions[{position}]"), problem));
+    Precondition::try_from(precondition).map_err(|invalid| {
+        let field = format!("preconditions[{position}]");
+        match invalid {
+            InvalidCondition::Missing => {
+                Reason::ConditionMissing.of(field, "no condition: say what must hold for the key")
+            }
+            InvalidCondition::ActAs => {
+                let problem =
+                    "act_as must be true and the last precondition, with the name of a principal as its key";
+                Reason::ConditionMissing.of(field, problem)
+            }
+            InvalidCondition::False(name) => {
+                let problem = "false: only true can be asked for; its opposite is another condition";
+                Reason::ConditionFalse.of(format!("{field}.{name}"), problem)
+            }
         }
-        Some(Asked::ActAs(_)) => {
-            let problem =
-                "act_as must be true and the last precondition, with the name of a principal as its key";
-            return Err(Reason::ConditionMissing.of(format!("preconditions[{position}]"), problem));
-        }
-        Some(Asked::MustExist(false)) => return Err(untrue("must_exist")),
-        Some(Asked::MustNotExist(false)) => return Err(untrue("must_not_exist")),
-        Some(Asked::MustExist(true)) => Precondition::Exists(key),
-        Some(Asked::MustNotExist(true)) => Precondition::Absent(key),
-        Some(Asked::RevisionEquals(revision)) => Precondition::at_revision(key, revision),
-        Some(Asked::NotModifiedAfter(index)) => Precondition::NotModifiedAfter(key, LogIndex::new(index)),
     })
 }
