@@ -176,6 +176,17 @@ impl Revision {
     pub const FIRST: Self = Self(1);
 }
 
+/// Where the value of a write is stored. Sorts in the order of the log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ValuePlace {
+    /// The log index of the transaction.
+    pub index: LogIndex,
+    /// The position of the write in it.
+    pub position: u16,
+    /// The length of the value, as the write states it.
+    pub len: u32,
+}
+
 impl Micros {
     /// Microseconds in a second.
     pub const PER_SECOND: u64 = 1_000_000;

@@ -3,7 +3,7 @@
 //! [`v1`] is the public interface, and [`peer::v1`] is the interface between nodes. Both are generated from the
 //! documented `.proto` files in `proto/proto`. The generated types are used only at the edge of a program:
 //! everything behind it uses the types of `quorate-core`, and [`convert`] is the only place that maps one to
-//! the other.
+//! the other. [`reads`] builds the responses to reads of keys, for every kind of server.
 #![deny(missing_docs)]
 
 #[cfg(feature = "grpc")]
@@ -11,6 +11,7 @@ pub mod codec;
 pub mod convert;
 #[cfg(feature = "grpc")]
 pub mod gathered;
+pub mod reads;
 
 /// The public interface, package `quorate.v1`.
 pub mod v1 {

@@ -218,8 +218,8 @@ impl Index {
     }
 
     /// Checks that a query has exactly this many keys.
-    pub(super) fn check_complete(&self, query: &Query, proof: &[u8], keys: usize) -> Result<(), Error> {
-        match state_tree::verify(&self.ledger.commit().state_root, query, proof) {
+    pub(super) fn check_complete(&self, query: &Query, keys: usize) -> Result<(), Error> {
+        match state_tree::verify(&self.ledger.commit().state_root, query, &self.state_proof(query)?) {
             Ok(answer) if answer.leaves().len() == keys => Ok(()),
             _ => Err(self.lacks("all keys of the range")),
         }

@@ -14,6 +14,7 @@ mod pages;
 mod requests;
 mod sorter;
 mod source;
+mod storage;
 mod tables;
 mod writer;
 

@@ -12,7 +12,7 @@ use quorate_proto::convert::{LeafAt, path_to_wire};
 use quorate_proto::v1::{self, get_transaction_request::Which};
 
 use super::index::{Index, key_of};
-use super::keys::KeyReader;
+use super::keys;
 use super::known::blocking;
 use crate::error::Error;
 use crate::transport::{Failure, Rpc, Signed, StreamableCommit};
@@ -70,9 +70,8 @@ impl FromArchive for v1::GetRequest {
     }
 
     fn answer(self, index: Arc<Index>, checkpoint: Checkpoint) -> Result<v1::GetResponse, Error> {
-        let mut reader = KeyReader::new(&index, self.options.as_ref())?;
-        let (item, is_superseded) = reader.get(&self.key)?;
-        let state_proof = if is_superseded { bytes::Bytes::new() } else { reader.state_proof(&self.key)? };
+        let v1::KeyAnswer { item, state_proof } =
+            keys::reader(&index, self.options.as_ref())?.get(&self.key)?;
         Ok(v1::GetResponse { checkpoint, state_proof, item, size: index.size().get() })
     }
 }
@@ -83,11 +82,9 @@ impl FromArchive for v1::GetManyRequest {
     }
 
     fn answer(self, index: Arc<Index>, checkpoint: Checkpoint) -> Result<v1::GetManyResponse, Error> {
-        let mut reader = KeyReader::new(&index, self.options.as_ref())?;
-        let answers = self
-            .keys
-            .iter()
-            .map(|key| Ok(v1::KeyAnswer { item: reader.get(key)?.0, state_proof: reader.state_proof(key)? }));
+        let mut reader = keys::reader(&index, self.options.as_ref())?;
+        let omit_values = self.options.as_ref().is_some_and(|options| options.omit_values);
+        let answers = self.keys.iter().map(|key| reader.get_one_of_many(key, omit_values));
         Ok(v1::GetManyResponse {
             checkpoint,
             answers: answers.collect::<Result<_, Error>>()?,
@@ -102,7 +99,7 @@ impl FromArchive for v1::ScanRequest {
     }
 
     fn answer(self, index: Arc<Index>, checkpoint: Checkpoint) -> Result<v1::ScanResponse, Error> {
-        Ok(v1::ScanResponse { checkpoint, ..KeyReader::new(&index, self.options.as_ref())?.scan(&self)? })
+        Ok(v1::ScanResponse { checkpoint, ..keys::scan(&index, &self)? })
     }
 }
 
@@ -112,10 +109,7 @@ impl FromArchive for v1::HistoryRequest {
     }
 
     fn answer(self, index: Arc<Index>, checkpoint: Checkpoint) -> Result<v1::HistoryResponse, Error> {
-        Ok(v1::HistoryResponse {
-            checkpoint,
-            ..KeyReader::new(&index, self.options.as_ref())?.history(&self)?
-        })
+        Ok(v1::HistoryResponse { checkpoint, ..keys::history(&index, &self)? })
     }
 }
 

@@ -1,36 +1,29 @@
-//! Get, GetMany, Scan and History. The responses have the parts that a node sends (`node/src/api/keys`).
+//! Get, GetMany, Scan and History. The responses are built by the code that a node uses, [`quorate_proto::reads`].
 
 use bytes::Bytes;
 use prost::Message;
-use quorate_core::answer::{Direction, KeyRange, TransactionProof};
-use quorate_core::entry::OpKind;
-use quorate_core::position::{LogIndex, Micros};
-use quorate_core::state_tree::Query;
-use quorate_model::{Record, Shown};
-use quorate_proto::convert::ItemParts;
-use quorate_proto::v1::{self, KeyState, scan_request::Keys};
+use quorate_core::answer::{Direction, KeyRange};
+use quorate_core::position::{LogIndex, Micros, Revision, TreeSize};
+use quorate_proto::reads::{HistoryQuery, MAX_PAGE, Prover, Reader, page_limit, rest_of};
+use quorate_proto::v1::{self, scan_request::Keys};
 use tonic::{Code, Status};
 
 use crate::clock::Clock;
 use crate::errors::refusal;
 use crate::ledger::Ledger;
+use crate::storage::ModelStorage;
 
-const DEFAULT_PAGE: u32 = 100;
-/// The most keys or writes in one response.
-const MAX_PAGE: u32 = 1_000;
-/// A page of a history ends after this many bytes.
-const PAGE_BYTES: usize = 2 << 20;
 /// The default limit of a node.
 const MESSAGE_BYTES: usize = 40 << 20;
 
 /// Where the next page of a scan or a history begins.
 #[derive(Message)]
 struct PageToken {
-    /// The log index as of which a scan reads, or of the next write in a history.
+    /// The log index as of which a scan reads, or the next revision of a history.
     #[prost(uint64, tag = "1")]
-    index: u64,
-    #[prost(message, optional, tag = "2")]
-    rest: Option<v1::KeyRange>,
+    position: u64,
+    #[prost(bytes = "vec", tag = "2")]
+    next_key: Vec<u8>,
 }
 
 impl PageToken {
@@ -40,77 +33,20 @@ impl PageToken {
     }
 }
 
-/// Reads keys as of one log index.
-struct Reader<'a> {
+fn reader<'a>(
     ledger: &'a Ledger,
-    at: u64,
-    /// Values that have expired by this time are omitted.
-    expired_by: Micros,
-    proves: bool,
-    with_values: bool,
-}
-
-impl<'a> Reader<'a> {
-    fn new(ledger: &'a Ledger, clock: &Clock, options: &v1::ReadOptions) -> Result<Self, Status> {
-        let at = options.at.unwrap_or(ledger.model.last_index());
-        ledger.check_index(at, "options.at")?;
-        let mut expired_by = Micros::new(ledger.model.times[usize::try_from(at).unwrap()]);
-        if !options.prove && options.at.is_none() {
-            expired_by = clock.present();
-        }
-        Ok(Self { ledger, at, expired_by, proves: options.prove, with_values: true })
+    clock: &Clock,
+    options: &v1::ReadOptions,
+) -> Result<Reader<ModelStorage<'a>>, Status> {
+    let at = options.at.unwrap_or(ledger.model.last_index());
+    ledger.check_index(at, "options.at")?;
+    let mut expired_by = Micros::new(ledger.model.times[usize::try_from(at).unwrap()]);
+    if !options.prove && options.at.is_none() {
+        expired_by = clock.present();
     }
-
-    fn show(&self, index: u64, key: &[u8]) -> TransactionProof {
-        self.ledger.without_values(index, Shown::Key(key))
-    }
-
-    fn next_write(&self, key: &[u8]) -> Option<&'a Record> {
-        self.ledger.model.records(key).iter().find(|record| record.index > self.at)
-    }
-
-    fn state_proof(&self, query: &Query) -> Bytes {
-        if self.proves { self.ledger.model.state.prove(query).into() } else { Bytes::new() }
-    }
-
-    /// `None` if the key was never written. `shows_write` adds the transaction of a write that is still the newest.
-    fn item(&self, key: &[u8], shows_write: bool) -> Option<v1::Item> {
-        let held = self.ledger.model.as_of(key, self.at);
-        let next = self.next_write(key).filter(|_| self.proves);
-        let mut item = match held {
-            Some(record) => self.holding(record),
-            None if next.is_none() => return None,
-            None => ItemParts { key: key.to_vec(), state: KeyState::NeverWritten, ..ItemParts::default() },
-        };
-        item.superseded_by = next.map(|next| self.show(next.index, key));
-        if next.is_some() || (shows_write && self.proves) {
-            item.written = held.map(|record| self.show(record.index, key));
-        }
-        Some(item.into())
-    }
-
-    fn holding(&self, record: &Record) -> ItemParts {
-        let operation = &record.operation;
-        let mut item = ItemParts {
-            key: operation.key.clone(),
-            index: Some(LogIndex::new(record.index)),
-            operation: operation.encode(),
-            state: KeyState::Present,
-            ..ItemParts::default()
-        };
-        if operation.kind == OpKind::Delete {
-            item.state = KeyState::Deleted;
-        } else if operation.is_expired_at(self.expired_by) {
-            item.state = KeyState::Expired;
-        } else if self.with_values {
-            item.contents.clone_from(&record.contents);
-            if let Some(index) = record.erased_at {
-                item.state = KeyState::Erased;
-                item.erased_by = Some(self.show(index, &operation.key));
-            }
-        }
-        item
-    }
+    let prover =
+        Prover::new(ModelStorage(&ledger.model), options.prove.then(|| TreeSize::new(ledger.size())));
+    Ok(Reader { prover, at: options.at.map(LogIndex::new), expired_by, contents: true })
 }
 
 pub(crate) fn get(
@@ -119,15 +55,11 @@ pub(crate) fn get(
     request: v1::GetRequest,
 ) -> Result<v1::GetResponse, Status> {
     let options = request.options.unwrap_or_default();
-    let reader = Reader::new(ledger, clock, &options)?;
-    let state_proof = match reader.next_write(&request.key) {
-        Some(_) => Bytes::new(),
-        None => reader.state_proof(&Query::Key(request.key.to_vec())),
-    };
+    let v1::KeyAnswer { item, state_proof } = reader(ledger, clock, &options)?.get(&request.key)?;
     Ok(v1::GetResponse {
         checkpoint: ledger.checkpoint_for(&options, clock)?,
         state_proof,
-        item: reader.item(&request.key, options.at.is_some()),
+        item,
         size: ledger.size(),
     })
 }
@@ -139,16 +71,11 @@ pub(crate) fn get_many(
 ) -> Result<v1::GetManyResponse, Status> {
     check_keys(&request.keys)?;
     let options = request.options.unwrap_or_default();
-    let reader = Reader::new(ledger, clock, &options)?;
-    let answers = request.keys.iter().map(|key| v1::KeyAnswer {
-        state_proof: reader.state_proof(&Query::Key(key.to_vec())),
-        item: reader
-            .item(key, options.at.is_some())
-            .map(|item| if options.omit_values { v1::Item { content: None, ..item } } else { item }),
-    });
+    let mut reader = reader(ledger, clock, &options)?;
+    let answers = request.keys.iter().map(|key| reader.get_one_of_many(key, options.omit_values));
     Ok(v1::GetManyResponse {
         checkpoint: ledger.checkpoint_for(&options, clock)?,
-        answers: answers.collect(),
+        answers: answers.collect::<Result<_, _>>()?,
         size: ledger.size(),
     })
 }
@@ -176,35 +103,31 @@ pub(crate) fn scan(
     request: v1::ScanRequest,
 ) -> Result<v1::ScanResponse, Status> {
     let mut options = request.options.unwrap_or_default();
-    let mut keys = request.keys;
-    if let Some(token) = PageToken::read(&request.page_token)? {
-        options.at = Some(token.index);
-        keys = token.rest.map(Keys::Range);
-    }
-    let range = match keys {
+    let mut range = match request.keys {
         Some(Keys::Prefix(prefix)) => KeyRange::prefix(&prefix),
         Some(Keys::Range(range)) => KeyRange::try_from(range)
             .map_err(|error| refusal(Code::InvalidArgument, "range_empty", "range.end", error))?,
         None => return Err(refusal(Code::InvalidArgument, "keys_missing", "keys", "missing")),
     };
-    let reader = Reader { with_values: !request.keys_only, ..Reader::new(ledger, clock, &options)? };
     let direction = if request.reverse { Direction::Descending } else { Direction::Ascending };
-    let covered = ledger.model.cover(&range, direction, page_size(request.limit)?);
-    let on_page = ledger.model.records.keys().filter(|key| covered.contains(key));
-    let mut items: Vec<v1::Item> = on_page.filter_map(|key| reader.item(key, false)).collect();
-    if request.reverse {
-        items.reverse();
+    if let Some(token) = PageToken::read(&request.page_token)? {
+        options.at = Some(token.position);
+        let outside =
+            || refusal(Code::InvalidArgument, "page_token_invalid", "page_token", "outside the range");
+        range = rest_of(&range, direction, &token.next_key).ok_or_else(outside)?;
     }
-    let rest = range.after(&covered, direction).unwrap();
-    let next = rest.map(|rest| PageToken { index: reader.at, rest: Some(rest.into()) });
+    let reader = Reader { contents: !request.keys_only, ..reader(ledger, clock, &options)? };
+    let page = reader.scan(&range, direction, page_size(request.limit)?)?;
+    let at = options.at.unwrap_or(ledger.model.last_index());
+    let next = page.next.map(|next_key| PageToken { position: at, next_key });
     Ok(v1::ScanResponse {
         checkpoint: ledger.checkpoint_for(&options, clock)?,
-        state_proof: reader.state_proof(&covered.query()),
-        covered: Some(covered.into()),
-        items,
+        state_proof: page.state_proof.into(),
+        covered: Some(page.covered.into()),
+        items: page.items,
         next_page_token: next.map_or_else(Bytes::new, |token| token.encode_to_vec().into()),
         size: ledger.size(),
-        at: reader.at,
+        at,
     })
 }
 
@@ -213,51 +136,23 @@ pub(crate) fn history(
     clock: &Clock,
     request: v1::HistoryRequest,
 ) -> Result<v1::HistoryResponse, Status> {
+    let start = PageToken::read(&request.page_token)?.map(|token| Revision::new(token.position));
+    let query = HistoryQuery::new(&request, page_size(request.limit)?, start);
     let options = request.options.unwrap_or_default();
-    let reader = Reader::new(ledger, clock, &options)?;
-    let key = &request.key[..];
-    let mut records: Vec<&Record> =
-        ledger.model.records(key).iter().filter(|record| record.index <= reader.at).collect();
-    if !request.oldest_first {
-        records.reverse();
-    }
-    let token = PageToken::read(&request.page_token)?;
-    let mut rest = records
-        .into_iter()
-        .skip_while(|record| token.as_ref().is_some_and(|token| record.index != token.index));
-    let mut response = v1::HistoryResponse {
+    let page = reader(ledger, clock, &options)?.prover.history(&query)?;
+    let next = page.next.map(|next| PageToken { position: next.get(), next_key: Vec::new() });
+    Ok(v1::HistoryResponse {
         checkpoint: ledger.checkpoint_for(&options, clock)?,
-        state_proof: reader.state_proof(&Query::Key(key.to_vec())),
-        superseded_by: reader.next_write(key).map(|next| reader.show(next.index, key).into()),
+        next_page_token: next.map_or_else(Bytes::new, |token| token.encode_to_vec().into()),
         size: ledger.size(),
-        ..v1::HistoryResponse::default()
-    };
-    let (limit, mut bytes) = (page_size(request.limit)?, 0);
-    let page_bytes = PAGE_BYTES.min(max_bytes(Some(&options)).div_ceil(2));
-    while response.writes.len() < limit
-        && bytes < page_bytes
-        && let Some(record) = rest.next()
-    {
-        let mut write = ledger.model.transaction_proof(record.index, Shown::Key(key));
-        write.meta = Some(ledger.model.transactions[&record.index].meta.clone());
-        response.writes.push(write.into());
-        bytes += response.writes.last().map_or(0, Message::encoded_len);
-        response
-            .erasures
-            .extend(record.erased_at.map(|index| v1::Transaction::from(reader.show(index, key))));
-    }
-    if let Some(next) = rest.next() {
-        response.next_page_token = PageToken { index: next.index, rest: None }.encode_to_vec().into();
-    }
-    Ok(response)
+        ..page.response
+    })
 }
 
 fn page_size(limit: u32) -> Result<usize, Status> {
-    match limit {
-        0 => Ok(DEFAULT_PAGE as usize),
-        1..=MAX_PAGE => Ok(limit as usize),
-        _ => Err(refusal(Code::InvalidArgument, "limit_too_large", "limit", format!("at most {MAX_PAGE}"))),
-    }
+    page_limit(limit).ok_or_else(|| {
+        refusal(Code::InvalidArgument, "limit_too_large", "limit", format!("at most {MAX_PAGE}"))
+    })
 }
 
 /// The length of the longest response to a read with these options.

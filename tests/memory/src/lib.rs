@@ -18,6 +18,7 @@ mod server;
 mod service;
 mod state;
 mod status;
+mod storage;
 mod writes;
 
 pub use cluster::MemoryCluster;

@@ -17,7 +17,7 @@ use quorate_core::{
     name::LedgerName,
     position::{LogIndex, TreeSize},
 };
-use quorate_proto::v1;
+use quorate_proto::reads::ScanPage;
 use tokio::task::JoinHandle;
 
 use crate::{
@@ -31,14 +31,6 @@ pub(in crate::api) const MAX_PAGES: usize = 4;
 
 /// A page that is not requested within this time is dropped. With [`MAX_PAGES`], this bounds the work that abandoned scans waste.
 pub(in crate::api) const LIFETIME: Duration = Duration::from_secs(2);
-
-/// A page before it becomes a response.
-pub(super) struct Page {
-    pub(super) items: Vec<v1::Item>,
-    pub(super) covered: KeyRange,
-    pub(super) next: Option<Vec<u8>>,
-    pub(super) state_proof: Vec<u8>,
-}
 
 /// Everything that determines the contents of a prepared page.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,14 +67,14 @@ impl PageId {
     }
 }
 
-type Pages = Vec<(PageId, JoinHandle<Option<Page>>)>;
+type Pages = Vec<(PageId, JoinHandle<Option<ScanPage>>)>;
 
 #[derive(Clone, Default)]
 pub(in crate::api) struct PreparedPages(Arc<Mutex<Pages>>);
 
 impl PreparedPages {
     /// Starts `read` in the background, unless there are too many pages already.
-    pub(super) fn prepare(&self, id: PageId, read: impl FnOnce() -> Option<Page> + Send + 'static) {
+    pub(super) fn prepare(&self, id: PageId, read: impl FnOnce() -> Option<ScanPage> + Send + 'static) {
         let mut pages = self.lock();
         if pages.len() >= MAX_PAGES {
             return;
@@ -96,7 +88,7 @@ impl PreparedPages {
     }
 
     /// Waits for a page that was started. `None` also if reading it failed: the caller repeats the read, and reports the failure.
-    pub(super) async fn take(&self, id: Option<PageId>) -> Option<Page> {
+    pub(super) async fn take(&self, id: Option<PageId>) -> Option<ScanPage> {
         self.remove(&id?)?.await.ok()?
     }
 
@@ -105,7 +97,7 @@ impl PreparedPages {
         self.lock().len()
     }
 
-    fn remove(&self, id: &PageId) -> Option<JoinHandle<Option<Page>>> {
+    fn remove(&self, id: &PageId) -> Option<JoinHandle<Option<ScanPage>>> {
         let mut pages = self.lock();
         let position = pages.iter().position(|(prepared, _)| prepared == id)?;
         Some(pages.remove(position).1)

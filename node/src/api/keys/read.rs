@@ -8,15 +8,15 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use prost::Message;
-use quorate_core::{entry::Operation, position::Micros, state_tree::Query};
-use quorate_proto::v1;
+use quorate_core::{entry::Operation, position::Micros};
+use quorate_proto::{reads::Reader, v1};
 
-use super::item::Reader;
+use super::storage::{ViewStorage, prover};
 use crate::{
     api::{
         errors::{Problem, Reason},
         interface::{Api, Deadline, blocking},
-        log::proofs::{Prover, time_of},
+        log::proofs::time_of,
         validation::{self, CheckpointOptions, Options},
     },
     store::state::LedgerView,
@@ -46,25 +46,17 @@ impl Api {
         deadline: &Deadline,
         dated: &Deadline,
     ) -> Result<v1::GetResponse, Problem> {
-        let mut reader = self.reader(&ledger, options)?;
-        let answer = reader.read(key)?;
-        let item = answer.item.map(v1::Item::from);
+        let v1::KeyAnswer { item, state_proof } = self.reader(&ledger, options)?.get(key)?;
         self.prove_expiry(&ledger, options, item.iter(), dated).await?;
-        let state_proof = if options.prove && !answer.is_superseded {
-            reader.state_proof(&Query::Key(key.to_vec()))?
-        } else {
-            Vec::new()
-        };
         Ok(v1::GetResponse {
             checkpoint: self.checkpoint_of(&ledger, options, deadline).await?,
-            state_proof: state_proof.into(),
+            state_proof,
             item,
             size: ledger.size().get(),
         })
     }
 
-    /// The values of several keys under one checkpoint. Each answer has its own state proof, also as of a log
-    /// index, because a client that verifies them together needs one for each.
+    /// The values of several keys under one checkpoint.
     pub(in crate::api) async fn answer_get_many(
         &self,
         request: v1::GetManyRequest,
@@ -86,8 +78,8 @@ impl Api {
     ) -> Result<v1::GetManyResponse, Problem> {
         let most = self.parts().node.limits.message_bytes.min(options.max_bytes);
         let reader = self.reader(&ledger, options)?;
-        let asked = *options;
-        let answers = blocking(move || answers(reader, keys, &asked, most)).await?;
+        let omit_values = options.omit_values;
+        let answers = blocking(move || answers(reader, keys, omit_values, most)).await?;
         let items = answers.iter().filter_map(|answer| answer.item.as_ref());
         self.prove_expiry(&ledger, options, items, dated).await?;
         Ok(v1::GetManyResponse {
@@ -132,9 +124,9 @@ impl Api {
         &self,
         ledger: &Arc<LedgerView>,
         options: &Options,
-    ) -> Result<Reader, Problem> {
+    ) -> Result<Reader<ViewStorage>, Problem> {
         Ok(Reader {
-            prover: Prover::new(Arc::clone(ledger), options.prove.then(|| ledger.size())),
+            prover: prover(ledger, options.prove.then(|| ledger.size())),
             at: options.at,
             expired_by: self.expired_by(ledger, options)?,
             contents: true,
@@ -181,21 +173,15 @@ fn newest_expiry<'a>(
 }
 
 fn answers(
-    mut reader: Reader,
+    mut reader: Reader<ViewStorage>,
     keys: Vec<Bytes>,
-    &Options { prove, omit_values, .. }: &Options,
+    omit_values: bool,
     most: usize,
 ) -> Result<Vec<v1::KeyAnswer>, Problem> {
     let mut bytes = 0_usize;
     let mut answers = Vec::with_capacity(keys.len());
     for key in keys {
-        let mut item = reader.read(&key)?.item.map(v1::Item::from);
-        // Only the stored value shows whether it was erased, so it is read in any case.
-        if let Some(item) = item.as_mut().filter(|_| omit_values) {
-            item.content = None;
-        }
-        let state_proof = if prove { reader.state_proof(&Query::Key(key.to_vec()))? } else { Vec::new() };
-        let answer = v1::KeyAnswer { state_proof: state_proof.into(), item };
+        let answer = reader.get_one_of_many(&key, omit_values)?;
         bytes = bytes.saturating_add(answer.encoded_len());
         if bytes > most {
             let problem = format!("the response is larger than {most} bytes: request fewer keys at once");

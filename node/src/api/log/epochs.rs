@@ -7,14 +7,14 @@ use quorate_core::{
     state_tree::StateLeaf,
 };
 use quorate_ledger::registry::COSIGNERS_KEY;
-use quorate_proto::v1;
+use quorate_proto::{reads::Reader, v1};
 
-use super::proofs::{Prover, misplaced};
+use super::proofs::misplaced;
 use crate::{
     api::{
         errors::{Problem, Reason},
         interface::{Api, Deadline},
-        keys::item::Reader,
+        keys::storage::prover,
         validation::CheckpointOptions,
     },
     signer::Requirement,
@@ -75,7 +75,7 @@ impl Api {
 
 /// The write that stored the cosigner set, with its contents.
 fn item(system: &Arc<LedgerView>, size: TreeSize, write: &StateLeaf) -> Result<v1::Item, Problem> {
-    let prover = Prover::new(Arc::clone(system), Some(size));
+    let prover = prover(system, Some(size));
     let mut reader = Reader { prover, at: None, expired_by: system.head().time, contents: true };
-    Ok(reader.present(write)?.into())
+    Ok(reader.item_of(write, None)?.into())
 }

@@ -16,7 +16,7 @@ use quorate_proto::{
 };
 use tonic::Status;
 
-use super::proofs::{self, Prover, Shown};
+use super::proofs;
 use crate::{
     api::{
         auth::caller::Caller,
@@ -157,18 +157,20 @@ impl Api {
 
 /// The whole transaction at an index, with its meta and, if `contents` is set, with what its puts wrote.
 fn whole(
-    ledger: &Arc<LedgerView>,
+    ledger: &LedgerView,
     index: LogIndex,
     size: Option<TreeSize>,
     contents: bool,
 ) -> Result<TransactionProof, Problem> {
-    let found = Prover::new(Arc::clone(ledger), size).transaction(index, Shown::All)?;
+    let found = proofs::transaction(ledger, index)?;
     let mut transaction = found.ok_or_else(|| {
         let problem =
             format_args!("the leaf at log index {index} is that of a checkpoint, not of a transaction");
         Problem::from(Reason::NotATransaction.of("index", problem))
     })?;
-    transaction.meta = proofs::meta(ledger, index)?;
+    if let Some(size) = size {
+        transaction.path = proofs::path(ledger, index, size)?;
+    }
     if contents && let Some(stored) = ledger.contents(index)? {
         for (shown, held) in transaction.operations.iter_mut().zip(stored.operations) {
             match held {

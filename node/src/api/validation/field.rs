@@ -7,6 +7,7 @@ use quorate_core::{
     key::KeyId,
     name::LedgerName,
 };
+use quorate_proto::reads::{MAX_PAGE, page_limit};
 use tonic::Status;
 
 use crate::{
@@ -16,12 +17,6 @@ use crate::{
 
 /// Longest time to wait for a checkpoint, milliseconds.
 const MAX_WAIT_MS: u32 = 60_000;
-
-/// Maximum keys or writes per page.
-const MAX_PAGE: u32 = 1_000;
-
-/// Keys or writes per page if the request does not say.
-const DEFAULT_PAGE: usize = 100;
 
 pub(crate) fn ledger(name: &str) -> Result<LedgerName, Status> {
     LedgerName::new(name).map_err(|error| Reason::LedgerInvalid.of("ledger", error))
@@ -69,13 +64,9 @@ pub(crate) fn not_after(micros: u64) -> Result<u64, Status> {
 
 /// The number of keys or writes per page.
 pub(crate) fn limit(limit: u32) -> Result<usize, Status> {
-    if limit > MAX_PAGE {
-        return Err(Reason::LimitTooLarge.of("limit", format_args!("{limit}: a page has at most {MAX_PAGE}")));
-    }
-    match usize::try_from(limit) {
-        Ok(0) | Err(_) => Ok(DEFAULT_PAGE),
-        Ok(limit) => Ok(limit),
-    }
+    page_limit(limit).ok_or_else(|| {
+        Reason::LimitTooLarge.of("limit", format_args!("{limit}: a page has at most {MAX_PAGE}"))
+    })
 }
 
 /// How long to wait for a checkpoint.

@@ -27,7 +27,7 @@ use crate::{
         auth::caller::Caller,
         errors::{Problem, Reason},
         interface::{Api, Deadline, check_size},
-        log::proofs::{self, Prover, Shown, misplaced},
+        log::proofs::{self, misplaced},
         validation::{CheckedCommit, CheckpointOptions, WriteLimits},
     },
     signer::Requirement,
@@ -262,9 +262,7 @@ fn fresh(committed: Committed, sent: Sent) -> Result<TransactionProof, Problem> 
 /// The transaction that this request committed the first time.
 fn known(ledger: &Arc<LedgerView>, index: LogIndex, sent: &Sent) -> Result<TransactionProof, Problem> {
     let gone = || misplaced(index, "the transaction of a known request has to be here");
-    let mut transaction =
-        Prover::new(Arc::clone(ledger), None).transaction(index, Shown::All)?.ok_or_else(gone)?;
-    transaction.meta = proofs::meta(ledger, index)?;
+    let mut transaction = proofs::transaction(ledger, index)?.ok_or_else(gone)?;
     for (shown, drawn) in transaction.operations.iter_mut().zip(&sent.drawn) {
         let position = u16::try_from(shown.position).map_err(|error| misplaced(index, error))?;
         if drawn.is_some()

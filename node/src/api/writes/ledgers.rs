@@ -27,7 +27,7 @@ use crate::{
         callers::CallOrigin,
         errors::{Problem, Reason, key_reused},
         interface::Api,
-        log::proofs::{self, Prover, Shown, misplaced},
+        log::proofs::{self, misplaced},
         validation::CheckedCreate,
     },
     sequencer::system_records,
@@ -92,9 +92,7 @@ impl Api {
         let view = self.view();
         let gone = || misplaced(index, "the transaction that registered a ledger has to be here");
         let system = view.ledger(&LedgerName::system()).ok_or_else(gone)?;
-        let mut transaction =
-            Prover::new(system.clone(), None).transaction(index, Shown::All)?.ok_or_else(gone)?;
-        transaction.meta = proofs::meta(system, index)?;
+        let mut transaction = proofs::transaction(system, index)?.ok_or_else(gone)?;
         let [shown] = transaction.operations.as_mut_slice() else {
             return Err(key_reused(index).into());
         };

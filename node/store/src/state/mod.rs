@@ -87,5 +87,4 @@ pub use snapshot::{SnapshotError, StateCopy};
 pub use store::StateStore;
 pub use system_records::Freeze;
 pub use usage::Usage;
-pub use values::ValuePlace;
 pub use view::ReadView;

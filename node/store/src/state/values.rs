@@ -6,7 +6,7 @@
 
 use std::{panic::resume_unwind, thread};
 
-use quorate_core::position::LogIndex;
+use quorate_core::position::ValuePlace;
 use quorate_runtime::host;
 
 use super::{
@@ -23,17 +23,6 @@ const ROWS_AT_ONCE: usize = 32;
 
 /// Values that are worth a thread: reading them takes many times longer than starting it.
 const VALUES_PER_THREAD: usize = 250;
-
-/// Where the value of a write is stored. Sorts in the order of the rows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ValuePlace {
-    /// The log index of the transaction.
-    pub index: LogIndex,
-    /// The position of the write in it.
-    pub position: u16,
-    /// The length of the value, as the write states it.
-    pub len: u32,
-}
 
 impl LedgerView {
     /// What [`LedgerView::value`] returns for each of these places, which must be in ascending order.

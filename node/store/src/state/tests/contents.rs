@@ -1,10 +1,10 @@
 //! A value is found wherever the parts of its transaction begin, and mostly in the first row that is asked for.
 
-use quorate_core::position::LogIndex;
+use quorate_core::position::{LogIndex, ValuePlace};
 use rocksdb::properties::BLOCK_CACHE_USAGE;
 
 use super::super::{
-    StoredContent, ValuePlace,
+    StoredContent,
     contents::{Part, encode_part},
     options::Table,
     rows,
