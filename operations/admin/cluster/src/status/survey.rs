@@ -243,7 +243,7 @@ mod tests {
     /// Nodes 1, 2, ... each with the leader that it follows; `None` is one that does not answer.
     fn health(leaders: &[Option<u64>]) -> ClusterHealth {
         let member = |id| Member { node_id: id, voter: true, state: "member".into(), ..Member::default() };
-        let gone = Error::Unavailable { outcome: Outcome::NotDone, attempts: 1, last: "gone".into() };
+        let gone = Error::unavailable(Outcome::NotDone, 1, "gone".into());
         let node = |(id, leader): (u64, &Option<u64>)| NodeHealth {
             endpoint: format!("https://node-{id}:1"),
             node: Some(NodeId::new(id)),
