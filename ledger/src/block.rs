@@ -78,7 +78,7 @@ pub struct Request {
 ///   `client/src/transaction.rs`, a command in `cli/src/commands/`;
 /// - how it gets here: `node/src/api/validation/commit.rs`, this type, `check_write` and `write_operation` in
 ///   `ledger/src/judge.rs`;
-/// - whoever computes the ledger again: `ledger/src/replay.rs`, `operations/audit/src/rules.rs`, `archive/src/verify.rs`, and the
+/// - whoever computes the ledger again: `core/src/checker/block.rs`, `ledger/src/replay.rs`, and the
 ///   independent model in `ledger/tests/ledger/support/model.rs`;
 /// - what is stored of it: `node/store/src/state/batch.rs`, `node/store/src/state/scrub.rs`;
 /// - how a client verifies the answer: `core/src/answer/commit.rs`;

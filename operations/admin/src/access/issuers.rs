@@ -254,7 +254,8 @@ mod tests {
     fn only_a_new_issuer_allows_a_choice_by_default() {
         let people = IssuerChange { client_id: Some("a".into()), ..first() };
         assert!(apply(&Access::default(), &people).issuers[0].allows_choice);
-        let earlier = apply(&Access::default(), &people);
+        let mut earlier = apply(&Access::default(), &people);
+        earlier.issuers[0].allows_choice = false;
         let changed = IssuerChange { scopes: Some("email".into()), ..people };
         assert!(!apply(&earlier, &changed).issuers[0].allows_choice);
     }
