@@ -3,8 +3,8 @@
 //! IDs, indexes, sizes and hashes are strings, so that a reader whose numbers are floats loses nothing. A type that is only a report
 //! wraps such a field in [`Text`]; any other names one of these functions in `#[serde(serialize_with = "…")]`.
 
+use core::time::Duration;
 use std::fmt::{self, Display};
-use std::time::Duration;
 
 use serde::{Serialize, Serializer};
 
