@@ -183,7 +183,7 @@ async fn a_gate_policy_is_evaluated() {
     let allowed = gate(&gateway, by_ci).await.json(200);
     let row = json!({
         "name": "app", "sha256": sha256(&[b"app"]).to_string(), "ledger": "default", "allowed": true, "mode": "enforce", "refusals": [],
-        "status": "trusted",
+        "status": "trusted", "reused": false,
     });
     assert_eq!((&allowed["allowed"], &allowed["artifacts"]), (&json!(true), &json!([row])));
     assert!(allowed["checkpoints"][0]["log_root"].is_string());
