@@ -35,11 +35,13 @@ fn the_commands_of_the_page_work() {
     for expected in [
         "alice  login",
         "USING INDEX by_user",
-        "app.tar.gz  trusted  pkg:pypi/six@1.16.0",
+        "app.tar.gz  8a8f60ecb09b  trusted  -      pkg:pypi/six@1.16.0",
         "the copy is intact",
     ] {
         assert!(printed.contains(expected), "{expected} is not in {printed}");
     }
+    let listed = run(&shell, 0, "quorate where-used pkg:pypi/six").stdout;
+    assert!(listed.contains("app.tar.gz  trusted  pkg:pypi/six@1.16.0"), "{listed}");
     assert_eq!(run(&shell, 0, "stat -c %a ~/.cache/quorate/sql/*.sqlite").stdout, "600\n");
 
     let compare =
