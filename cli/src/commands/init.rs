@@ -1,7 +1,9 @@
 //! `quorate init`: the files of a cluster on several machines.
 
 use std::fmt::Write as _;
-use std::path::{Path, PathBuf};
+#[cfg(any(feature = "server", test))]
+use std::path::Path;
+use std::path::PathBuf;
 
 use quorate_base::time::clock;
 use quorate_config::cluster::Cluster;
