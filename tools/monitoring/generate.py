@@ -38,7 +38,7 @@ def operator_metrics():
     """Those of the Kubernetes operator. From its source, so that it need not be built for this."""
     source = (HERE.parents[1] / "deploy/operator/src/metrics.rs").read_text("utf-8")
     names = dict(re.findall(r'const (\w+): &str = "(quorate_\w+)"', source))
-    return [{"name": names[name], "help": text} for name, text in re.findall(r'gauge\(\s*(\w+),\s*"(.*)\."', source)]
+    return [{"name": names[name], "help": text} for name, text in re.findall(r'(\w+),\s*"gauge",\s*"(.*)\."', source)]
 
 
 def metrics_in(query, metrics):
