@@ -37,7 +37,7 @@
 //!
 //! **A new kind of document** needs its key and message, an arm in `change_of` and in [`check_known`], perhaps a
 //! [`SystemChange`] that `apply.rs` makes, and a line in the tables here and in `docs/formats.md`. What follows from it
-//! in the state of the cluster is read back at start in `node/store/src/state/documents.rs`. It is a
+//! in the state of the cluster is read back at start in `node/store/src/state/system_records.rs`. It is a
 //! [feature](crate::features), so that no node is stopped by it.
 //!
 //! Who may write here is judged before, by [`crate::access`] and [`crate::hardening`].

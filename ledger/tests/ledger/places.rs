@@ -13,8 +13,8 @@ fn named(source: &str) -> impl Iterator<Item = &str> {
 fn files_that_comments_name_exist() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut found = 0;
-    for file in ["block.rs", "system.rs"] {
-        let source = fs::read_to_string(root.join("ledger/src").join(file)).unwrap();
+    for file in ["core/src/precondition.rs", "ledger/src/block.rs", "ledger/src/system.rs"] {
+        let source = fs::read_to_string(root.join(file)).unwrap();
         for path in named(&source) {
             assert!(
                 root.join(path).is_file(),
