@@ -103,12 +103,6 @@ impl Scan {
         self.rest.as_ref()
     }
 
-    /// The size at which the next page must be: that of the first page.
-    #[must_use]
-    pub fn pinned(&self) -> Option<TreeSize> {
-        self.pinned.map(|(size, _)| size)
-    }
-
     /// Verifies the next page ([`Proven::scan`]). An error changes nothing.
     ///
     /// # Errors

@@ -21,7 +21,6 @@
 //! | [`Walk`], [`prove()`] | stores, whatever their layout |
 //! | [`SortedBuilder`], [`root_of_sorted`] | one pass over sorted keys: rebuilding, scrubbing, oracles |
 //! | [`CritTree`] | a tree in memory with its hashes; its tips are leaves, or whole subtrees that are stored elsewhere |
-//! | [`Layered`] | a proof over such a tree and the subtrees (buckets) below it |
 //! | [`MemoryStateTree`] | everything in memory |
 //!
 //! Someone who writes keys that each extend the last can make the tree 9,217 levels deep, so nothing here
@@ -31,7 +30,6 @@ mod bits;
 mod crit_tree;
 mod edit;
 mod encoding;
-mod layered;
 mod leaf;
 mod memory;
 mod prove;
@@ -39,14 +37,13 @@ mod query;
 mod sorted;
 mod verify;
 
-pub use bits::{BitPrefix, Bits, KeyRange, first_difference};
+pub use bits::{BitPrefix, Bits, first_difference};
 pub use crit_tree::{CritTree, Located, NodeRef, OpenedRef, StateTip, Tip};
 pub use edit::Edit;
-pub use layered::{Buckets, Layered, LayeredNode};
 pub use leaf::{StateLeaf, StateLeafError, StateTreeError, branch_hash, leaf_hash};
 pub use memory::MemoryStateTree;
 pub use prove::{Opened, Walk, prove};
-pub use query::{Query, QueryBits};
+pub use query::{KeyRange, Query, QueryBits};
 pub use sorted::{SortedBuilder, build_sorted, root_of_sorted};
 pub use verify::{OutsideQuery, StateProofError, VerifiedAnswer, VerifiedStateLeaf, verify};
 

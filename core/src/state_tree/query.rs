@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use super::bits::{BitPrefix, Bits, KeyRange};
+use super::bits::{BitPrefix, Bits};
 
 /// Which keys of the state tree are asked for. Every answer is complete, and proven to be.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,8 +55,8 @@ impl Query {
     #[must_use]
     pub fn key_range(&self) -> KeyRange {
         match self {
-            Self::Key(key) => BitPrefix::of(key, Bits::of_key(key).len()).key_range(),
-            Self::Prefix(prefix) => BitPrefix::of(prefix, Bits::of_prefix(prefix).len()).key_range(),
+            Self::Key(key) => KeyRange { first: key.clone(), end: Some([key.as_slice(), &[0]].concat()) },
+            Self::Prefix(prefix) => KeyRange { first: prefix.clone(), end: successor(prefix) },
             Self::Range { first, end } => KeyRange { first: first.clone(), end: end.clone() },
         }
     }
@@ -78,17 +78,37 @@ impl<'a> QueryBits<'a> {
         self.lo
     }
 
-    /// The upper bound; `None`: there is none.
-    #[must_use]
-    pub const fn hi(&self) -> Option<Bits<'a>> {
-        self.hi
-    }
-
     /// Whether no key that begins with these bits can be an answer: they are lower than `lo` or higher than `hi`
     /// at the first difference.
     #[must_use]
     pub fn is_disjoint(&self, prefix: &BitPrefix<'_>) -> bool {
         prefix.compare(self.lo) == Ordering::Less
             || self.hi.is_some_and(|hi| prefix.compare(hi) == Ordering::Greater)
+    }
+}
+
+/// The first byte string above all that begin with `bytes`; `None` if there is none.
+fn successor(bytes: &[u8]) -> Option<Vec<u8>> {
+    let last = bytes.iter().rposition(|byte| *byte != u8::MAX)?;
+    let mut next = bytes.get(..=last)?.to_vec();
+    let byte = next.last_mut()?;
+    *byte = byte.checked_add(1)?;
+    Some(next)
+}
+
+/// Keys from `first` (included) to `end` (not included), in byte order.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeyRange {
+    /// The lowest byte string that may be a key of the range.
+    pub first: Vec<u8>,
+    /// The lowest byte string above the range; `None`: nothing is above it.
+    pub end: Option<Vec<u8>>,
+}
+
+impl KeyRange {
+    /// Whether this key lies in the range.
+    #[must_use]
+    pub fn contains(&self, key: &[u8]) -> bool {
+        self.first.as_slice() <= key && self.end.as_ref().is_none_or(|end| key < end.as_slice())
     }
 }

@@ -4,11 +4,11 @@ use proptest::prelude::*;
 use quorate_core::hash::Hash;
 use quorate_core::position::LogIndex;
 use quorate_core::state_tree::{
-    BitPrefix, Bits, CritTree, Layered, MemoryStateTree, OutsideQuery, Query, StateLeaf, StateTip, Tip,
-    first_difference, prove, root_of_sorted, verify,
+    Bits, CritTree, MemoryStateTree, OutsideQuery, Query, StateLeaf, StateTip, Tip, first_difference,
+    root_of_sorted, verify,
 };
 
-use super::buckets::{Store, write_to_bucket};
+use super::buckets::write_to_bucket;
 use super::naive::{Naive, Shown, bit_string, leaf_of, op_for};
 use super::shown;
 
@@ -66,21 +66,6 @@ proptest! {
     }
 
     #[test]
-    fn the_key_range_of_a_bit_prefix_holds_exactly_its_keys(
-        key in key(), len in 0_usize..60, side in any::<bool>(), others in prop::collection::vec(key(), 1..50),
-    ) {
-        let shorter = len % Bits::of_key(&key).len();
-        let side_of = BitPrefix::side_of(&key, u16::try_from(shorter).unwrap(), side);
-        for prefix in [BitPrefix::of(&key, len), side_of] {
-            let text: String = (0..prefix.len()).map(|at| if prefix.bit(at).unwrap() { '1' } else { '0' }).collect();
-            let range = prefix.key_range();
-            for other in &others {
-                prop_assert_eq!(range.contains(other), bit_string(other, true).starts_with(&text), "{}", text);
-            }
-        }
-    }
-
-    #[test]
     fn roots_and_proofs_are_those_of_the_model(
         writes in writes(), queries in prop::collection::vec(any_query(), 1..8),
     ) {
@@ -108,9 +93,7 @@ proptest! {
     }
 
     #[test]
-    fn buckets_of_any_size_leave_no_trace(
-        writes in writes(), max in 1_usize..12, queries in prop::collection::vec(any_query(), 1..6),
-    ) {
+    fn buckets_of_any_size_leave_no_trace(writes in writes(), max in 1_usize..12) {
         let mut upper = CritTree::new();
         for (key, index) in &writes {
             write_to_bucket(&mut upper, state_leaf(key, *index), max);
@@ -121,10 +104,6 @@ proptest! {
         prop_assert!(upper.iter().all(|bucket| bucket.leaves.len() <= max));
         let rebuilt = root_of_sorted(upper.iter().map(|bucket| (bucket.key(), bucket.hash()))).unwrap();
         prop_assert_eq!(rebuilt, model.root());
-        let store = Store(&model);
-        for query in queries {
-            prop_assert_eq!(prove(&Layered::new(&upper, &store), &query).unwrap(), model.prove(&query));
-        }
     }
 
     #[test]
