@@ -17,9 +17,10 @@ use quorate_core::{
     policy::Policy,
     position::{Epoch, LogIndex, Micros, NodeId, Revision, TreeSize},
     proof::{consistency, inclusion},
-    state_tree::{MemoryStateTree, Query, StateLeaf, verify},
+    state_tree::{Query, StateLeaf, verify},
     tree::{Frontier, MemoryTree, consistency_path, inclusion_path, root_at},
 };
+use quorate_model::MemoryStateTree;
 
 /// Leaves of the trees.
 fn keys() -> u64 {

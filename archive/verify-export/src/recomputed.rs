@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 
 use quorate_core::{
-    checker::{Changes, CheckError, LedgerState, Newest, Predecessor, Transaction, Write, check_block},
+    checker::{Changes, CheckError, LedgerState, Newest, Predecessor, Transaction, check_block},
     entry::{CommitLeaf, Operation},
     hash::Hash,
     position::{LogIndex, Micros},
-    state_tree::{MemoryStateTree, StateTreeError},
+    state_tree::{CritTree, StateTip, StateTreeError},
 };
 
 #[derive(Default)]
 pub(crate) struct Recomputed {
     previous: Predecessor,
-    tree: MemoryStateTree,
+    tree: CritTree<StateTip>,
     requests: BTreeMap<Hash, (LogIndex, Micros)>,
 }
 
@@ -35,7 +35,7 @@ impl LedgerState for Recomputed {
     type Error = StateTreeError;
 
     fn newest(&mut self, key: &[u8]) -> Result<Option<Newest>, StateTreeError> {
-        Ok(self.tree.get(key).and_then(Newest::in_leaf))
+        Ok(self.tree.get(key).map(StateTip::leaf).and_then(Newest::in_leaf))
     }
 
     fn not_after(&mut self, request: &Hash) -> Result<Option<Micros>, StateTreeError> {
@@ -48,7 +48,10 @@ impl LedgerState for Recomputed {
 
     fn apply(&mut self, changes: &Changes<'_>) -> Result<Hash, StateTreeError> {
         self.requests.extend(&changes.requests);
-        self.tree.insert_all(changes.writes.values().map(Write::state_leaf))?;
-        Ok(self.tree.root())
+        let mut edit = self.tree.edit();
+        for write in changes.writes.values() {
+            edit.insert(StateTip::new(write.state_leaf()))?;
+        }
+        Ok(edit.finish())
     }
 }

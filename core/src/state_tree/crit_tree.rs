@@ -15,7 +15,6 @@
 
 use super::bits::{BitPrefix, Bits, first_difference};
 use super::leaf::{StateLeaf, StateTreeError, branch_hash};
-use super::prove::{Opened, Walk};
 use super::sorted::SortedBuilder;
 use crate::hash::Hash;
 
@@ -393,28 +392,4 @@ pub(super) fn join(branches: &mut Vec<Branch>, d: u16, left: Built, right: Built
     let node = NodeRef::branch(branches.len());
     branches.push(Branch { hash, left: left.node, right: right.node, any: left.any, d, dirty: false });
     Built { node, hash, any: left.any }
-}
-
-impl Walk for CritTree<StateTip> {
-    type Node = NodeRef;
-    type Error = std::convert::Infallible;
-
-    fn root(&self) -> Result<Option<NodeRef>, Self::Error> {
-        Ok(self.root)
-    }
-
-    fn hash(&self, node: &NodeRef) -> Hash {
-        self.node_hash(*node)
-    }
-
-    fn open(&self, node: &NodeRef) -> Result<Opened<NodeRef>, Self::Error> {
-        Ok(match self.open_node(*node) {
-            OpenedRef::Tip(tip) => Opened::Leaf(tip.leaf().clone()),
-            OpenedRef::Branch { d, left, right } => Opened::Branch { d, left, right },
-        })
-    }
-
-    fn key_below(&self, node: &NodeRef) -> Result<Vec<u8>, Self::Error> {
-        Ok(self.key_below_node(*node).to_vec())
-    }
 }

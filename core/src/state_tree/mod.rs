@@ -21,7 +21,6 @@
 //! | [`Walk`], [`prove()`] | stores, whatever their layout |
 //! | [`SortedBuilder`], [`root_of_sorted`] | one pass over sorted keys: rebuilding, scrubbing, oracles |
 //! | [`CritTree`] | a tree in memory with its hashes; its tips are leaves, or whole subtrees that are stored elsewhere |
-//! | [`MemoryStateTree`] | everything in memory |
 //!
 //! Someone who writes keys that each extend the last can make the tree 9,217 levels deep, so nothing here
 //! recurses.
@@ -31,7 +30,6 @@ mod crit_tree;
 mod edit;
 mod encoding;
 mod leaf;
-mod memory;
 mod prove;
 mod query;
 mod sorted;
@@ -41,7 +39,6 @@ pub use bits::{BitPrefix, Bits, first_difference};
 pub use crit_tree::{CritTree, Located, NodeRef, OpenedRef, StateTip, Tip};
 pub use edit::Edit;
 pub use leaf::{StateLeaf, StateLeafError, StateTreeError, branch_hash, leaf_hash};
-pub use memory::MemoryStateTree;
 pub use prove::{Opened, Walk, prove};
 pub use query::{KeyRange, Query, QueryBits};
 pub use sorted::{SortedBuilder, build_sorted, root_of_sorted};

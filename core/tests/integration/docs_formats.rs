@@ -16,7 +16,8 @@ use quorate_core::policy::Policy;
 use quorate_core::position::{BlockHeight, Epoch, LogIndex, Micros, Revision, Term, TreeSize};
 use quorate_core::precondition::Precondition;
 use quorate_core::proof::{consistency, inclusion};
-use quorate_core::state_tree::{self, MemoryStateTree, Query};
+use quorate_core::state_tree::{self, Query};
+use quorate_model::MemoryStateTree;
 use serde_json::Value;
 
 const DOCUMENT: &str = include_str!("../../../docs/formats.md");

@@ -9,9 +9,10 @@ use quorate_core::entry::{EntryError, OpKind, Operation, value_digest};
 use quorate_core::hash::{Hash, sha256};
 use quorate_core::position::LogIndex;
 use quorate_core::state_tree::{
-    CritTree, MemoryStateTree, OutsideQuery, Query, StateLeaf, StateProofError, StateTip, StateTreeError,
-    VerifiedAnswer, branch_hash, first_difference, leaf_hash, root_of_sorted, verify,
+    CritTree, OutsideQuery, Query, StateLeaf, StateProofError, StateTip, StateTreeError, VerifiedAnswer,
+    branch_hash, first_difference, leaf_hash, root_of_sorted, verify,
 };
+use quorate_model::MemoryStateTree;
 use serde_json::Value;
 
 const VECTORS: [&str; 3] = [

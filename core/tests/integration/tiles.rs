@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use quorate_core::hash::{Hash, leaf_hash};
 use quorate_core::position::{LogIndex, TreeSize};
 use quorate_core::tree::tile::{
-    Tile, TileError, TileFull, TileKind, TilePath, TilePathError, TileReader, TileSource, tiles_of,
+    MAX_LEVEL, Tile, TileError, TileFull, TileKind, TilePath, TilePathError, TileReader, TileSource, WIDTH,
 };
 use quorate_core::tree::{
     Frontier, MemoryTree, NodeReader, TreeError, consistency_path, inclusion_path, root_at,
@@ -56,6 +56,14 @@ fn tree(size: u64) -> MemoryTree {
 
 fn hashes(level: u8, index: u64, width: u16) -> TilePath {
     TilePath::new(TileKind::Hashes { level }, index, width).unwrap()
+}
+
+/// All hash tiles of a tree of this size, lowest level first, each with its present width.
+fn tiles_of(size: TreeSize) -> impl Iterator<Item = TilePath> {
+    (0..=MAX_LEVEL).map(|level| TileKind::Hashes { level }).flat_map(move |kind| {
+        let tiles = kind.count_at(size).div_ceil(u64::from(WIDTH));
+        (0..tiles).filter_map(move |index| TilePath::at_size(kind, index, size))
+    })
 }
 
 #[test]

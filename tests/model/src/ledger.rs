@@ -12,10 +12,10 @@ use quorate_core::key::{CosignerKey, LogKey, VerifierKey};
 use quorate_core::note::SignedNote;
 use quorate_core::policy::{CertifiedCheckpoint, Policy};
 use quorate_core::position::{Epoch, LogIndex, Micros, Revision, TreeSize};
-use quorate_core::state_tree::MemoryStateTree;
 use quorate_core::tree::{MemoryTree, root_at};
 
 use crate::ClusterKeys;
+use crate::state_tree::MemoryStateTree;
 
 const SECOND: u64 = Micros::PER_SECOND;
 

@@ -9,7 +9,9 @@
 mod answers;
 mod keys;
 mod ledger;
+mod state_tree;
 
 pub use answers::Shown;
 pub use keys::ClusterKeys;
 pub use ledger::{Ledger, Op, Record, Stored, put};
+pub use state_tree::MemoryStateTree;

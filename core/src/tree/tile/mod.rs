@@ -7,7 +7,7 @@
 //! is a prefix of every later version of the same tile.
 //!
 //! - [`TilePath`] names a tile or an entry bundle. It prints and parses as the path under which the
-//!   tile is served over HTTP. [`TilePath::at_size`] and [`tiles_of`] say which tiles a tree of a given size has.
+//!   tile is served over HTTP. [`TilePath::at_size`] says which tiles a tree of a given size has.
 //! - [`Tile`] is a tile with the nodes that follow from it.
 //! - A store implements [`TileSource`]; [`TileReader`] makes it a [`NodeReader`](super::NodeReader), which is all
 //!   that proofs need.
@@ -17,7 +17,7 @@ mod path;
 mod reader;
 
 pub use nodes::{Tile, TileFull};
-pub use path::{MAX_LEVEL, TileKind, TilePath, TilePathError, tiles_of};
+pub use path::{MAX_LEVEL, TileKind, TilePath, TilePathError};
 pub use reader::{TileError, TileReader, TileSource};
 
 /// Levels of the tree in one tile.

@@ -113,14 +113,6 @@ impl TilePath {
     }
 }
 
-/// All hash tiles of a tree of this size, lowest level first, each with its present width.
-pub fn tiles_of(size: TreeSize) -> impl Iterator<Item = TilePath> {
-    (0..=MAX_LEVEL).map(|level| TileKind::Hashes { level }).flat_map(move |kind| {
-        let tiles = kind.count_at(size).div_ceil(u64::from(WIDTH));
-        (0..tiles).filter_map(move |index| TilePath::at_size(kind, index, size))
-    })
-}
-
 impl fmt::Display for TilePath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.kind {

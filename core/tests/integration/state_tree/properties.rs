@@ -4,9 +4,9 @@ use proptest::prelude::*;
 use quorate_core::hash::Hash;
 use quorate_core::position::LogIndex;
 use quorate_core::state_tree::{
-    Bits, CritTree, MemoryStateTree, OutsideQuery, Query, StateLeaf, StateTip, Tip, first_difference,
-    root_of_sorted, verify,
+    Bits, CritTree, OutsideQuery, Query, StateLeaf, StateTip, Tip, first_difference, root_of_sorted, verify,
 };
+use quorate_model::MemoryStateTree;
 
 use super::buckets::write_to_bucket;
 use super::naive::{Naive, Shown, bit_string, leaf_of, op_for};

@@ -8,8 +8,8 @@ use quorate_core::entry::{
 };
 use quorate_core::hash::{Hash, leaf_hash};
 use quorate_core::position::{Epoch, LogIndex, Micros, Revision};
-use quorate_core::state_tree::MemoryStateTree;
 use quorate_core::tree::Frontier;
+use quorate_model::MemoryStateTree;
 
 use super::model;
 use super::vectors::{Block, Op, Tx};

@@ -9,9 +9,9 @@ use quorate_core::{
     hash::{Hash, leaf_hash},
     position::{LogIndex, TreeSize},
     proof::{consistency, inclusion},
-    state_tree::MemoryStateTree,
     tree::Frontier,
 };
+use quorate_model::MemoryStateTree;
 use quorate_proto::{
     convert::{CheckpointParts, EntryParts, detail, path_from_wire},
     v1::{self, ledger_server::Ledger},

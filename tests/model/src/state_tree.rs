@@ -1,16 +1,15 @@
-//! A state tree entirely in memory: for simulation, tests, auditors and small tools.
+//! A state tree entirely in memory.
 //!
 //! Contract: a [`CritTree`] of leaves that can be walked without errors. What a node serves from disk must have
 //! this tree's root and give this tree's proofs, byte for byte.
 
 use std::convert::Infallible;
 
-use super::crit_tree::{CritTree, NodeRef, StateTip};
-use super::leaf::{StateLeaf, StateTreeError};
-use super::prove::{Opened, Walk, prove};
-use super::query::Query;
-use crate::hash::Hash;
-use crate::position::LogIndex;
+use quorate_core::hash::Hash;
+use quorate_core::position::LogIndex;
+use quorate_core::state_tree::{
+    CritTree, NodeRef, Opened, OpenedRef, Query, StateLeaf, StateTip, StateTreeError, Walk, prove,
+};
 
 /// A state tree in memory. Its root is always up to date.
 #[derive(Debug, Clone, Default)]
@@ -97,7 +96,7 @@ impl Walk for MemoryStateTree {
     type Error = Infallible;
 
     fn root(&self) -> Result<Option<NodeRef>, Infallible> {
-        Walk::root(&self.tree)
+        Ok(self.tree.root_node())
     }
 
     fn hash(&self, node: &NodeRef) -> Hash {
@@ -105,10 +104,13 @@ impl Walk for MemoryStateTree {
     }
 
     fn open(&self, node: &NodeRef) -> Result<Opened<NodeRef>, Infallible> {
-        self.tree.open(node)
+        Ok(match self.tree.open_node(*node) {
+            OpenedRef::Tip(tip) => Opened::Leaf(tip.leaf().clone()),
+            OpenedRef::Branch { d, left, right } => Opened::Branch { d, left, right },
+        })
     }
 
     fn key_below(&self, node: &NodeRef) -> Result<Vec<u8>, Infallible> {
-        self.tree.key_below(node)
+        Ok(self.tree.key_below_node(*node).to_vec())
     }
 }
