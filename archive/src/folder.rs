@@ -2,7 +2,7 @@
 
 use std::{
     fs,
-    io::{BufRead, BufReader, ErrorKind, Write},
+    io::{ErrorKind, Write},
     path::{Path, PathBuf},
 };
 
@@ -45,10 +45,6 @@ impl Storage for Folder {
 
     fn read(&self, name: &str) -> Result<Option<Vec<u8>>, ArchiveError> {
         durable::read(&self.path(name))
-    }
-
-    fn open(&self, name: &str) -> Result<Option<Box<dyn BufRead>>, ArchiveError> {
-        Ok(self.open_seekable(name)?.map(|file| Box::new(BufReader::new(file)) as _))
     }
 
     fn open_seekable(&self, name: &str) -> Result<Option<Box<dyn Seekable>>, ArchiveError> {

@@ -57,7 +57,7 @@ pub use erasure::TrailErasure;
 pub use error::{ArchiveError, Gap};
 pub use export::{
     EXPORT_FORMAT, Entries, Export, FrozenLedger, LatestWrite, Lookup, LookupResult, ReceiptLeaf, Removal,
-    STATEMENT, STATEMENT_FORMAT, Upload, import, import_with, open_index, read_entries,
+    STATEMENT, STATEMENT_FORMAT, Upload, import_with, open_index, read_entries,
 };
 pub use folder::Folder;
 pub use manifest::{ArchivedLedger, ENCRYPTED_FORMAT, FORMAT, MANIFEST, Manifest, Segment};

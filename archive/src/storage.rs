@@ -5,7 +5,7 @@
 
 use std::{
     fmt, fs,
-    io::{BufRead, Cursor, Read, Seek, Write},
+    io::{BufRead, BufReader, Cursor, Read, Seek, Write},
     path::{Path, PathBuf},
 };
 
@@ -55,7 +55,7 @@ pub trait Storage: fmt::Debug + Send + Sync {
     /// # Errors
     /// Those of all methods.
     fn open(&self, name: &str) -> Result<Option<Box<dyn BufRead>>, ArchiveError> {
-        Ok(self.read(name)?.map(|bytes| Box::new(Cursor::new(bytes)) as _))
+        Ok(self.open_seekable(name)?.map(|file| Box::new(BufReader::new(file)) as _))
     }
 
     /// Opens a file like [`Storage::open`], for reading at any offset.

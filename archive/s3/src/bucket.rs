@@ -5,7 +5,7 @@ use std::{
     env,
     ffi::OsString,
     fmt, fs,
-    io::{BufRead, BufReader, BufWriter, Read as _, Seek as _, Write},
+    io::{BufWriter, Read as _, Seek as _, Write},
     path::PathBuf,
     sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
 };
@@ -81,31 +81,6 @@ impl Bucket {
         Ok(Self { objects, lease: Arc::default(), lease_seconds: LEASE_SECONDS, notice: Arc::new(|_| {}) })
     }
 
-    /// The same in a store without TLS, for tests and stores on the same machine.
-    ///
-    /// # Errors
-    /// As [`Bucket::from_env`].
-    pub fn at(
-        endpoint: &str,
-        access_key: &str,
-        secret_key: &str,
-        bucket: &str,
-        prefix: &str,
-    ) -> Result<Self, BucketError> {
-        let variables = [
-            ("AWS_ENDPOINT_URL", endpoint),
-            ("AWS_ALLOW_HTTP", "true"),
-            ("AWS_ACCESS_KEY_ID", access_key),
-            ("AWS_SECRET_ACCESS_KEY", secret_key),
-            ("AWS_REGION", "us-east-1"),
-        ];
-        Self::from_variables(
-            variables.map(|(name, value)| (name.into(), value.into())).into(),
-            bucket,
-            prefix,
-        )
-    }
-
     /// Sets the duration of the lease, which is at least 4 s. Other runs read it from the lock.
     #[must_use]
     pub fn with_lease(self, seconds: u64) -> Self {
@@ -151,10 +126,6 @@ impl Storage for Bucket {
 
     fn read(&self, name: &str) -> Result<Option<Vec<u8>>, ArchiveError> {
         Ok(self.objects.find(name)?.map(|found| found.bytes))
-    }
-
-    fn open(&self, name: &str) -> Result<Option<Box<dyn BufRead>>, ArchiveError> {
-        Ok(ObjectReader::open(&self.objects, name)?.map(|reader| Box::new(BufReader::new(reader)) as _))
     }
 
     fn open_seekable(&self, name: &str) -> Result<Option<Box<dyn Seekable>>, ArchiveError> {

@@ -42,18 +42,10 @@ use crate::{
 impl Archive {
     /// Writes an export of all ledgers to `out`, which must be empty or not exist. Only what blocks prove on
     /// their own is checked; [verify](Archive::verify) the archive or the export for the rest. `progress` is
-    /// called with the number of leaves in each block.
+    /// called with the number of leaves in each block. The keys and values are encrypted to `recipients`, if there are any.
     ///
     /// # Errors
     /// [`ArchiveError`]. Then there is nothing at `out`.
-    pub fn export(&self, out: &Path, progress: impl FnMut(u64)) -> Result<(), ArchiveError> {
-        self.export_for(out, None, progress)
-    }
-
-    /// Like [`Archive::export`], but encrypts the keys and values to these recipients, if there are any.
-    ///
-    /// # Errors
-    /// As [`Archive::export`].
     pub fn export_for(
         &self,
         out: &Path,
@@ -115,23 +107,12 @@ impl Archive {
     }
 }
 
-/// Makes an archive from an export, in empty storage. Verify it afterwards.
+/// Makes an archive from an export, in empty storage. Verify it afterwards. `identities` decrypt the export, and the archive is
+/// encrypted to `recipients`.
 ///
 /// # Errors
 /// [`ArchiveError`] if a line is malformed, or leaves do not lead to their checkpoint. Then there is no
 /// archive.
-pub fn import(
-    export: &Path,
-    storage: Arc<dyn Storage>,
-    progress: impl FnMut(u64),
-) -> Result<Published, ArchiveError> {
-    import_with((export, &Identities::default()), (storage, None), progress)
-}
-
-/// Like [`import`], with the identities that decrypt the export and the recipients to which the archive is encrypted.
-///
-/// # Errors
-/// As [`import`].
 pub fn import_with(
     (export, identities): (&Path, &Identities),
     (storage, recipients): (Arc<dyn Storage>, Option<Recipients>),

@@ -25,14 +25,9 @@ pub(super) fn open(
     ledger: &LedgerName,
     identities: &Identities,
 ) -> Result<(PathBuf, Box<dyn BufRead>), ArchiveError> {
-    let [plain, encrypted] = [LEAVES, ENCRYPTED_LEAVES].map(|file| format!("{ledger}/{file}"));
-    if let Some(file) = export.open(&plain)? {
-        return Ok((export.path(&plain), file));
-    }
-    let file = export.open(&encrypted)?.ok_or_else(|| missing(export, ledger))?;
-    let path = export.path(&encrypted);
-    let reader = identities.reader(file, &path)?;
-    Ok((path, Box::new(BufReader::new(reader))))
+    let (path, file) =
+        open_seekable(export, ledger, LEAVES, identities)?.ok_or_else(|| missing(export, ledger))?;
+    Ok((path, Box::new(BufReader::new(file))))
 }
 
 pub(super) fn missing(export: &dyn Storage, ledger: &LedgerName) -> ArchiveError {

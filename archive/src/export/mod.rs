@@ -28,7 +28,7 @@ mod tiles;
 mod upload;
 mod verify;
 
-pub use convert::{import, import_with};
+pub use convert::import_with;
 pub use entries::Entries;
 pub use format::EXPORT_FORMAT;
 pub use frozen_ledger::{FrozenLedger, STATEMENT, STATEMENT_FORMAT};

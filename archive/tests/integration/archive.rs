@@ -183,7 +183,7 @@ fn refusals(cluster: &Cluster) -> [Option<String>; 4] {
     let dir = tempfile::tempdir().unwrap();
     let [backup, export, policy] = ["backup", "export", "policy"].map(|name| dir.path().join(name));
     cluster.backup(&backup).unwrap();
-    Archive::open(&backup).unwrap().export(&export, |_| {}).unwrap();
+    Archive::open(&backup).unwrap().export_for(&export, None, |_| {}).unwrap();
     fs::write(&policy, cluster.policy().to_string()).unwrap();
     let refusal = |result: Result<Verified, ArchiveError>| {
         result.err().inspect(|error| assert!(error.is_refusal(), "{error}")).map(|error| error.to_string())
@@ -448,9 +448,14 @@ fn what_the_system_puts_into_directories_is_no_part_of_an_archive() {
     assert_eq!(cluster.backup(dir.path()).unwrap().added, 0);
     let disk = tempfile::tempdir().unwrap();
     fs::create_dir(disk.path().join("lost+found")).unwrap();
-    Archive::open(dir.path()).unwrap().export(disk.path(), |_| {}).unwrap();
+    Archive::open(dir.path()).unwrap().export_for(disk.path(), None, |_| {}).unwrap();
     let again = tempfile::tempdir().unwrap();
-    quorate_archive::import(disk.path(), Arc::new(Folder::new(again.path())), |_| {}).unwrap();
+    quorate_archive::import_with(
+        (disk.path(), &Default::default()),
+        (Arc::new(Folder::new(again.path())), None),
+        |_| {},
+    )
+    .unwrap();
     verify(again.path(), &cluster).unwrap();
 }
 

@@ -24,7 +24,7 @@ fn at(positions: &[(u64, u32)]) -> BTreeSet<ValuePosition> {
 
 fn exported(cluster: &Cluster, dir: &Path) -> Export {
     cluster.backup(&dir.join("backup")).unwrap();
-    Archive::open(&dir.join("backup")).unwrap().export(&dir.join("export"), |_| {}).unwrap();
+    Archive::open(&dir.join("backup")).unwrap().export_for(&dir.join("export"), None, |_| {}).unwrap();
     let export = Export::open(&dir.join("export")).unwrap();
     export.begin_index(&default()).unwrap();
     export

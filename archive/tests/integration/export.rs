@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use quorate_archive::{Archive, ArchiveError, Export, Folder, STATEMENT, import};
+use quorate_archive::{Archive, ArchiveError, Export, Folder, Identities, STATEMENT, import_with};
 use quorate_core::system::frozen::FreezeState;
 use quorate_fixtures::archive::Cluster;
 use quorate_model::{Op, put};
@@ -33,7 +33,7 @@ fn exported(cluster: &Cluster, dir: &Path) -> (PathBuf, PathBuf) {
     cluster.backup(&archive).unwrap();
     let archive = Archive::open(&archive).unwrap();
     archive.verify(&cluster.policy(), |_| {}).unwrap();
-    archive.export(&export, |_| {}).unwrap();
+    archive.export_for(&export, None, |_| {}).unwrap();
     let policy = dir.join("policy");
     fs::write(&policy, cluster.policy().to_string()).unwrap();
     (export, policy)
@@ -48,15 +48,17 @@ fn an_export_is_verified_without_this_crate_and_imported_again() {
     assert!(export.join("default/tile/0/000").is_file() && export.join("default/tile/1/000.p/1").is_file());
 
     let again = dir.path().join("again");
-    import(&export, folder(&again), |_| {}).unwrap();
+    import_with((&export, &Identities::default()), (folder(&again), None), |_| {}).unwrap();
     Archive::open(&again).unwrap().verify(&cluster.policy(), |_| {}).unwrap();
     for file in ["manifest.json", "ledgers/default/00000000000000000000.segment"] {
         let bytes = |folder: &str| fs::read(dir.path().join(folder).join(file)).unwrap();
         assert_eq!(bytes("again"), bytes("archive"), "{file}");
     }
-    let error = import(&export, folder(&again), |_| {}).unwrap_err().to_string();
+    let error = import_with((&export, &Identities::default()), (folder(&again), None), |_| {})
+        .unwrap_err()
+        .to_string();
     assert!(error.contains("there is an archive already"), "{error}");
-    let error = Archive::open(&again).unwrap().export(&export, |_| {}).unwrap_err().to_string();
+    let error = Archive::open(&again).unwrap().export_for(&export, None, |_| {}).unwrap_err().to_string();
     assert!(error.contains("must be empty"), "{error}");
 }
 
@@ -90,7 +92,7 @@ fn a_flipped_byte_in_an_export_is_refused() {
             // The tiles follow from the lines, and are not read by an import. (Every import is synced: not each byte.)
             let refused = file.starts_with("tile")
                 || at % 31 != 0
-                || import(&export, folder(&to), |_| {})
+                || import_with((&export, &Identities::default()), (folder(&to), None), |_| {})
                     .and_then(|_| Archive::open(&to)?.verify(&cluster.policy(), |_| {}))
                     .is_err();
             assert!(refused, "{file}: byte {at} was flipped, and it was imported");
@@ -147,7 +149,9 @@ fn what_is_not_there_is_absent_and_what_lost_its_index_is_refused() {
     fs::create_dir_all(at("new-disk/lost+found")).unwrap();
     fs::create_dir_all(at("parent/prod")).unwrap();
     for name in ["mistyped", "unmounted", "new-disk", "parent"] {
-        let imported = import(&at(name), folder(&at("imported")), |_| {}).map(drop);
+        let imported =
+            import_with((&at(name), &Identities::default()), (folder(&at("imported")), None), |_| {})
+                .map(drop);
         for opened in [Archive::open(&at(name)).map(drop), Export::open(&at(name)).map(drop), imported] {
             let error = opened.unwrap_err();
             assert!(matches!(error, ArchiveError::Absent { .. }) && !error.is_refusal(), "{name}: {error}");

@@ -4,6 +4,7 @@ mod minio;
 mod relay;
 
 use std::{
+    collections::BTreeMap,
     fs, io,
     net::TcpListener,
     path::{Path, PathBuf},
@@ -35,6 +36,18 @@ pub const ACCESS_KEY: &str = "AKEXAMPLE";
 pub const SECRET_KEY: &str = "an-example-of-a-secret";
 /// The bucket that it has.
 pub const BUCKET: &str = "backups";
+
+/// The environment that selects a store without TLS.
+pub fn variables(endpoint: &str, access_key: &str, secret_key: &str) -> BTreeMap<String, String> {
+    let variables = [
+        ("AWS_ENDPOINT_URL", endpoint),
+        ("AWS_ALLOW_HTTP", "true"),
+        ("AWS_ACCESS_KEY_ID", access_key),
+        ("AWS_SECRET_ACCESS_KEY", secret_key),
+        ("AWS_REGION", "us-east-1"),
+    ];
+    variables.map(|(name, value)| (name.into(), value.into())).into()
+}
 
 /// A store with a bucket, until the process ends. Its objects are files in a directory.
 pub struct Store {

@@ -126,7 +126,12 @@ async fn a_ledger_is_archived_in_an_object_store_and_read_from_there() {
     ends(&shell, "get -l old last --raw", 0, "value");
     changed(&leaves, truncate, || drop(ends(&shell, "get -l old never", 1, "cannot be read")));
 
-    let bucket = Bucket::at(&store.endpoint, ACCESS_KEY, SECRET_KEY, BUCKET, "archive").unwrap();
+    let bucket = Bucket::from_variables(
+        quorate_s3_server::variables(&store.endpoint, ACCESS_KEY, SECRET_KEY),
+        BUCKET,
+        "archive",
+    )
+    .unwrap();
     let export = Export::open_in(Arc::new(bucket)).unwrap();
     let last = [(LogIndex::new(5), 0)].into();
     let removal = export.remove_values(&LedgerName::new(OLD).unwrap(), &last, b"", None).unwrap();

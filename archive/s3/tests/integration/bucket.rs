@@ -14,7 +14,14 @@ use quorate_s3_server::{ACCESS_KEY, BUCKET, SECRET_KEY, Store};
 
 /// A prefix of the store's bucket.
 pub(crate) fn prefix(store: &Store, prefix: &str) -> Arc<Bucket> {
-    Arc::new(Bucket::at(&store.endpoint, ACCESS_KEY, SECRET_KEY, BUCKET, prefix).unwrap())
+    Arc::new(
+        Bucket::from_variables(
+            quorate_s3_server::variables(&store.endpoint, ACCESS_KEY, SECRET_KEY),
+            BUCKET,
+            prefix,
+        )
+        .unwrap(),
+    )
 }
 
 pub(crate) fn storied() -> Cluster {
@@ -180,14 +187,28 @@ fn a_store_that_ignores_conditions_is_noticed_before_anything_is_in_it() {
 #[test]
 fn a_store_that_refuses_or_is_not_there_is_named_with_what_it_said() {
     let store = Store::start();
-    let wrong = Bucket::at(&store.endpoint, ACCESS_KEY, "another-secret", "backups", "prod").unwrap();
+    let wrong = Bucket::from_variables(
+        quorate_s3_server::variables(&store.endpoint, ACCESS_KEY, "another-secret"),
+        "backups",
+        "prod",
+    )
+    .unwrap();
     let error = storied().backup_in(Arc::new(wrong)).unwrap_err();
     assert!(matches!(&error, ArchiveError::Io { .. }), "{error}");
     assert!(error.to_string().contains("s3://backups/prod/manifest.json: cannot read"), "{error}");
-    let missing = Bucket::at(&store.endpoint, ACCESS_KEY, SECRET_KEY, "not-there", "prod").unwrap();
+    let missing = Bucket::from_variables(
+        quorate_s3_server::variables(&store.endpoint, ACCESS_KEY, SECRET_KEY),
+        "not-there",
+        "prod",
+    )
+    .unwrap();
     assert!(storied().backup_in(Arc::new(missing.clone())).is_err());
     assert!(!Archive::open_in(Arc::new(missing)).unwrap_err().is_refusal());
     assert!(matches!(Archive::open_in(prefix(&store, "mistyped")), Err(ArchiveError::Absent { .. })));
-    let encrypted = Bucket::at("ftp://127.0.0.1:1", ACCESS_KEY, SECRET_KEY, "backups", "prod");
+    let encrypted = Bucket::from_variables(
+        quorate_s3_server::variables("ftp://127.0.0.1:1", ACCESS_KEY, SECRET_KEY),
+        "backups",
+        "prod",
+    );
     assert!(encrypted.is_err() || storied().backup_in(Arc::new(encrypted.unwrap())).is_err());
 }

@@ -35,7 +35,8 @@ fn keys() -> Keys {
 }
 
 fn bucket(endpoint: &str, prefix: &str) -> Bucket {
-    Bucket::at(endpoint, ACCESS_KEY, SECRET_KEY, BUCKET, prefix).unwrap()
+    Bucket::from_variables(quorate_s3_server::variables(endpoint, ACCESS_KEY, SECRET_KEY), BUCKET, prefix)
+        .unwrap()
 }
 
 /// The same cluster at three times: each adds a value, and erases one from the first segment.

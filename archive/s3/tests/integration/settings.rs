@@ -66,6 +66,10 @@ fn a_redirection_is_not_followed() {
             write!(stream.get_mut(), "HTTP/1.1 {status}\r\nconnection: close\r\n\r\n").unwrap();
         }
     });
-    let error = Bucket::at(&endpoint, "id", "secret", BUCKET, "prod").unwrap().read("lock").unwrap_err();
+    let error =
+        Bucket::from_variables(quorate_s3_server::variables(&endpoint, "id", "secret"), BUCKET, "prod")
+            .unwrap()
+            .read("lock")
+            .unwrap_err();
     assert!(error.to_string().contains("307"), "{error}");
 }
