@@ -85,7 +85,8 @@ impl Client {
             return Err(ConfigError::Policy { problem }.into());
         }
         let (_, key) = self.ledger(LedgerName::SYSTEM).registered(name).await?;
-        let policy = registry::policy_for_log(&own, &key)
+        let policy = own
+            .with_logs([&key])
             .map_err(|source| ConfigError::LedgerPolicy { ledger: name.to_string(), source })?;
         Ok(Arc::new(policy))
     }

@@ -93,8 +93,7 @@ fn exported_policy(global: &Global, given: Policy, ledger: Option<&LedgerName>) 
         return Ok(given);
     }
     let registered = online(global, async |session| Ok(session.ledger.policy().await?))?;
-    let keys: Vec<_> = given.logs().iter().chain(registered.logs()).map(Log::key).collect();
-    policy_files::with_logs(&keys, &given).map_err(CliError::other)
+    given.with_logs(given.logs().iter().chain(registered.logs()).map(Log::key)).map_err(CliError::other)
 }
 
 /// The host becomes part of a content security policy, which has no way to name an IPv6 address.

@@ -9,7 +9,6 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use quorate_client::files::FileError;
-use quorate_core::key::VerifierKey;
 use quorate_core::name::Origin;
 use quorate_core::policy::{MAX_POLICY_BYTES, Policy, PolicyFileError};
 
@@ -18,39 +17,20 @@ use crate::error::ContextError;
 /// Reads the files. At least one must be given.
 pub fn load(paths: &[PathBuf]) -> Result<Policy, ContextError> {
     let policies = paths.iter().map(|path| read(path)).collect::<Result<Vec<_>, _>>()?;
-    let (Some(path), Some(first)) = (paths.first(), policies.first()) else {
+    let (Some(path), Some((first, others))) = (paths.first(), policies.split_first()) else {
         return Err(ContextError::NoPolicy);
     };
-    let rules = lines(first, false);
-    let mut file: Vec<Vec<u8>> = Vec::new();
-    for (other, policy) in paths.iter().zip(&policies) {
-        if lines(policy, false) != rules {
-            return Err(ContextError::PoliciesDiffer { first: path.clone(), other: other.clone() });
-        }
-        for log in lines(policy, true) {
-            if !file.contains(&log) {
-                file.push(log);
-            }
-        }
+    if let Some((other, _)) = paths.iter().zip(&policies).find(|(_, policy)| !first.has_same_rules(policy)) {
+        return Err(ContextError::PoliciesDiffer { first: path.clone(), other: other.clone() });
     }
-    file.extend(rules);
-    let merged =
-        Policy::parse(file.concat()).map_err(|source| ContextError::Policy { path: path.clone(), source })?;
-    Ok(merged.with_administrators(policies.iter().flat_map(Policy::administrators).copied()))
-}
-
-/// A policy for these logs alone, with the witnesses, the administrators and the quorum of `rules`.
-pub fn with_logs(logs: &[&VerifierKey], rules: &Policy) -> Result<Policy, PolicyFileError> {
-    let mut file: Vec<u8> = logs.iter().flat_map(|key| format!("log {key}\n").into_bytes()).collect();
-    file.extend(lines(rules, false).concat());
-    Ok(Policy::parse(file)?.with_administrators(rules.administrators().clone()))
+    first.merge(others).map_err(|source| ContextError::Policy { path: path.clone(), source })
 }
 
 /// The policy with only the log of this ledger, if it lists it.
 pub fn for_ledger(policy: &Policy, ledger: &str) -> Option<Result<Policy, PolicyFileError>> {
     let is_it = |name: &str| Origin::parse(name).is_ok_and(|origin| origin.ledger().as_str() == ledger);
     let log = policy.logs().iter().find(|log| is_it(log.key().name()))?;
-    Some(with_logs(&[log.key()], policy))
+    Some(policy.with_logs([log.key()]))
 }
 
 fn read(path: &Path) -> Result<Policy, ContextError> {
@@ -63,13 +43,6 @@ fn read(path: &Path) -> Result<Policy, ContextError> {
     let file = File::open(path).map_err(FileError::io("open policy", path))?;
     file.take(limit).read_to_end(&mut text).map_err(FileError::io("read policy", path))?;
     Policy::parse(&text).map_err(|source| ContextError::Policy { path: path.to_owned(), source })
-}
-
-/// The lines of the printed policy that name logs, or all others.
-fn lines(policy: &Policy, logs: bool) -> Vec<Vec<u8>> {
-    let bytes = policy.with_administrators([]).to_bytes();
-    let lines = bytes.split_inclusive(|byte| *byte == b'\n');
-    lines.filter(|line| line.starts_with(b"log ") == logs).map(<[u8]>::to_vec).collect()
 }
 
 #[cfg(test)]

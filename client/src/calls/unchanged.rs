@@ -50,7 +50,7 @@ impl Client {
             for (name, read) in names.iter().zip(system.get_many(&keys, ReadOptions::new()).await?) {
                 if let Some(record) = read.value
                     && let Ok((_, key)) = registry::parse(&record.value, name, &origin(name))
-                    && let Ok(policy) = registry::policy_for_log(&membership.policy, &key)
+                    && let Ok(policy) = membership.policy.with_logs([&key])
                 {
                     self.remember_ledger(name, Arc::new(policy), &membership);
                 }

@@ -29,28 +29,10 @@ pub fn one_policy(policies: &[Policy]) -> Result<Option<Policy>, ClusterPolicyEr
     if others.is_empty() {
         return Ok(Some(first.clone()));
     }
-    let (mut logs, rules) = split(first);
-    for other in others {
-        let (more, others_rules) = split(other);
-        if others_rules != rules {
-            return Err(ClusterPolicyError::DifferentQuorums);
-        }
-        more.into_iter().for_each(|log| {
-            if !logs.contains(&log) {
-                logs.push(log)
-            }
-        });
+    if !others.iter().all(|other| first.has_same_rules(other)) {
+        return Err(ClusterPolicyError::DifferentQuorums);
     }
-    let file: Vec<u8> = logs.into_iter().chain(rules).flatten().collect();
-    let administrators = policies.iter().flat_map(Policy::administrators).copied();
-    Ok(Some(Policy::parse(file)?.with_administrators(administrators)))
-}
-
-/// The lines of a policy that name logs, and the others in their order.
-fn split(policy: &Policy) -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
-    let bytes = policy.with_administrators([]).to_bytes();
-    let lines = bytes.split_inclusive(|byte| *byte == b'\n').map(<[u8]>::to_vec);
-    lines.partition(|line| line.starts_with(b"log "))
+    Ok(Some(first.merge(others)?))
 }
 
 /// The cluster that the logs of a policy belong to. All of them must belong to the same one.

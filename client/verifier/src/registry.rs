@@ -2,7 +2,6 @@
 
 use quorate_core::key::VerifierKey;
 use quorate_core::name::LedgerName;
-use quorate_core::policy::{Policy, PolicyFileError};
 
 /// The prefix of their keys. The name of the ledger follows.
 pub const PREFIX: &[u8] = b"ledgers/";
@@ -76,15 +75,4 @@ pub fn parse(
         true => Ok((record, key)),
         false => Err(RegistryError::OtherLog),
     }
-}
-
-/// The same cosigners and quorum as in a policy, for this log alone.
-pub fn policy_for_log(policy: &Policy, log: &VerifierKey) -> Result<Policy, PolicyFileError> {
-    let mut file = format!("log {log}\n").into_bytes();
-    for line in policy.to_bytes().split_inclusive(|byte| *byte == b'\n') {
-        if !line.starts_with(b"log ") {
-            file.extend_from_slice(line);
-        }
-    }
-    Policy::parse(file)
 }

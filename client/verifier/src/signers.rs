@@ -18,7 +18,6 @@ use crate::epoch::follow_epoch;
 use crate::error::Distrust;
 use crate::membership_file::{Anchor, MembershipFile};
 use crate::policies::cluster_of;
-use crate::registry::policy_for_log;
 
 /// A checkpoint is cosigned by nodes that neither the policy nor a proven membership change names. It is **not** verified: the
 /// nodes may be earlier or later members, or an attacker's.
@@ -86,11 +85,11 @@ impl Signers {
     /// # Errors
     /// [`PolicyFileError`] if the key is also that of a cosigner.
     pub fn for_log(&self, log: &VerifierKey) -> Result<Self, PolicyFileError> {
-        let later = self.later.iter().map(|(epoch, policy)| Ok((*epoch, policy_for_log(policy, log)?)));
+        let later = self.later.iter().map(|(epoch, policy)| Ok((*epoch, policy.with_logs([log])?)));
         Ok(Self {
             later: later.collect::<Result<_, PolicyFileError>>()?,
             anchors: self.anchors.clone(),
-            ..Self::new(&policy_for_log(&self.given, log)?)
+            ..Self::new(&self.given.with_logs([log])?)
         })
     }
 

@@ -83,6 +83,51 @@ impl Policy {
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut file = Vec::new();
         self.log_lines(&mut file);
+        file.extend(self.rule_lines());
+        for key_id in &self.administrators {
+            line(&mut file, &[b"#", ADMINISTRATOR, key_id.to_string().as_bytes()], None);
+        }
+        file
+    }
+
+    /// The same witnesses, quorum and administrators, for exactly these logs.
+    ///
+    /// # Errors
+    /// [`PolicyFileError`] if keys have the wrong type or are not distinct.
+    pub fn with_logs<'k>(
+        &self,
+        logs: impl IntoIterator<Item = &'k VerifierKey>,
+    ) -> Result<Self, PolicyFileError> {
+        let mut file: Vec<u8> =
+            logs.into_iter().flat_map(|key| format!("log {key}\n").into_bytes()).collect();
+        file.extend(self.rule_lines());
+        Ok(Self { administrators: self.administrators.clone(), ..Self::parse(file)? })
+    }
+
+    /// Whether two policies differ at most in their logs and administrators.
+    pub fn has_same_rules(&self, other: &Self) -> bool {
+        self.rule_lines() == other.rule_lines()
+    }
+
+    /// Adds the logs and administrators of other policies. The caller must check that they [have the same rules](Self::has_same_rules).
+    ///
+    /// # Errors
+    /// [`PolicyFileError`] if keys are not distinct.
+    pub fn merge(&self, others: &[Self]) -> Result<Self, PolicyFileError> {
+        let all = || std::iter::once(self).chain(others);
+        let mut logs = Vec::new();
+        all().for_each(|policy| policy.log_lines(&mut logs));
+        let mut seen = BTreeSet::new();
+        let distinct = logs.split_inclusive(|byte| *byte == b'\n').filter(|line| seen.insert(*line));
+        let file: Vec<u8> = distinct.flatten().copied().chain(self.rule_lines()).collect();
+        Ok(Self {
+            administrators: all().flat_map(Self::administrators).copied().collect(),
+            ..Self::parse(file)?
+        })
+    }
+
+    fn rule_lines(&self) -> Vec<u8> {
+        let mut file = Vec::new();
         for witness in &self.witnesses {
             witness_line(&mut file, witness);
         }
@@ -93,9 +138,6 @@ impl Policy {
         let rule = self.quorum.rule.as_ref();
         let name = rule.map_or(b"none".as_slice(), |(name, _)| name.as_bytes());
         line(&mut file, &[b"quorum", name], None);
-        for key_id in &self.administrators {
-            line(&mut file, &[b"#", ADMINISTRATOR, key_id.to_string().as_bytes()], None);
-        }
         file
     }
 

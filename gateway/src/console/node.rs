@@ -12,7 +12,6 @@ use quorate_cluster::node_client::{builder_of_node, log_key_of_node};
 use quorate_config::NodeConfig;
 use quorate_config::cluster::Cluster;
 use quorate_config::console::Console;
-use quorate_context::policy_files;
 use quorate_core::name::LedgerName;
 use quorate_proto::v1;
 use serde_json::json;
@@ -108,8 +107,7 @@ impl Host for Node {
             let keys = names.iter().map(|name| log_key_of_node(&self.config, &self.cluster, name));
             let keys = tokio::task::block_in_place(|| keys.collect::<Result<Vec<_>, _>>())
                 .map_err(Refusal::internal)?;
-            policy = policy_files::with_logs(&keys.iter().collect::<Vec<_>>(), &policy)
-                .map_err(Refusal::internal)?;
+            policy = policy.with_logs(&keys).map_err(Refusal::internal)?;
         }
         Ok(json!({"source": "node", "node": self.config.node.id, "policy": policy.to_string()}))
     }

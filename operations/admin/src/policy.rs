@@ -110,7 +110,7 @@ pub async fn of_trail(client: &Client, ledger: &str, rules: &Policy) -> Result<P
         let log = policy.log(&format!("{}/{ledger}", client.cluster())).ok_or(PolicyError::Unlisted)?;
         keys.push(log.key().clone());
     }
-    Ok(policy_files::with_logs(&keys.iter().collect::<Vec<_>>(), rules)?)
+    Ok(rules.with_logs(&keys)?)
 }
 
 /// The administrators that an exported policy names. `certificate` is the client's own. If the cluster does not say who they are

@@ -41,7 +41,7 @@ pub(crate) fn ledger_policy(exchange: &Exchange) -> Outcome<Value> {
     let Requirement { policy, origin, .. } = Requirement::of(exchange)?;
     let (_, key) = registry::parse(&exchange.rest().concat(), origin.ledger(), origin.as_str())
         .map_err(Stop::unverified)?;
-    Ok(registry::policy_for_log(&policy, &key).map_err(Stop::policy)?.to_string().into())
+    Ok(policy.with_logs([&key]).map_err(Stop::policy)?.to_string().into())
 }
 
 fn parse_receipt(file: &[u8]) -> Outcome<(Receipt, Origin)> {

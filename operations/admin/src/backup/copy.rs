@@ -12,7 +12,6 @@ use quorate_client::report::as_checkpoint;
 use quorate_client::{
     CertifiedCheckpoint, CheckpointOptions, Client, Ledger, LogIndex, Policy, ReadOptions, TreeSize,
 };
-use quorate_context::policy_files;
 use quorate_core::key::VerifierKey;
 use quorate_core::name::LedgerName;
 use quorate_core::report::text;
@@ -196,5 +195,5 @@ pub(super) fn joined_policy(policies: &[Arc<Policy>]) -> Result<Policy, BackupEr
             logs.push(log.key());
         }
     }
-    Ok(policy_files::with_logs(&logs, &policies[0])?)
+    Ok(policies[0].with_logs(logs)?)
 }
