@@ -1,20 +1,17 @@
 //! Serves the interface on connections of our own accept loop: the ledger service, gRPC health, reflection.
 
-use std::{future::Future, pin::pin, sync::Arc, time::Duration};
+use std::{convert::Infallible, future::Future, pin::pin, sync::Arc, time::Duration};
 
 use futures::{FutureExt as _, StreamExt as _, future};
-use hyper::Request;
+use hyper::{Request, Response};
 use quorate_proto::{
     gathered::Gathered,
-    v1::{
-        admin_server::AdminServer,
-        ledger_server::{Ledger, LedgerServer},
-    },
+    v1::{admin_server::AdminServer, ledger_server::LedgerServer},
 };
 use tokio::sync::watch;
 use tonic::{Status, body::Body, service::Routes, transport::Server};
 use tonic_health::{ServingStatus, server::HealthReporter};
-use tower::{Service as _, service_fn};
+use tower::{Service, service_fn};
 
 use crate::{
     api::{
@@ -82,12 +79,19 @@ impl Api {
 
 /// Serves the services, reflection, and the gRPC health that `ready` reports, as far as the intake lets them in. In place of the
 /// service for operators there may be a refusal, which sends them to another node.
-pub(in crate::api) async fn serve<L: Ledger>(
-    (mut service, admin): (LedgerServer<L>, Result<AdminServer<Api>, Status>),
+pub(in crate::api) async fn serve<L>(
+    (mut service, admin): (L, Result<AdminServer<Api>, Status>),
     ready: impl Fn() -> bool,
     (incoming, intake): (Incoming, Intake),
     shutdown: impl Future<Output = ()>,
-) -> Result<(), ServeError> {
+) -> Result<(), ServeError>
+where
+    L: Service<Request<Body>, Response = Response<Body>, Error = Infallible, Future: Send>
+        + Clone
+        + Send
+        + Sync
+        + 'static,
+{
     let (reporter, health) = tonic_health::server::health_reporter();
     let reflection = || {
         let builder = tonic_reflection::server::Builder::configure();

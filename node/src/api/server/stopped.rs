@@ -8,14 +8,13 @@
 use std::{future::Future, path::PathBuf, sync::Arc};
 
 use bytes::Bytes;
+use futures::{FutureExt as _, future};
 use quorate_core::{
     name::LedgerName, position::NodeId, system::features::KNOWS_SIGNED_WRITES, tree::tile::TileKind,
 };
-use quorate_proto::v1::{
-    self,
-    ledger_server::{Ledger, LedgerServer},
-};
-use tonic::{Request, Response, Status, Streaming};
+use quorate_proto::{codec::SizedCodec, v1};
+use tonic::{Request, Response, Status, body::Body, server::Grpc};
+use tower::service_fn;
 
 use super::serve::{ServeError, serve};
 use crate::{
@@ -23,9 +22,7 @@ use crate::{
     api::{
         errors::Reason,
         limits::intake::Intake,
-        log::{subscribe::Feed, transactions::Entries},
         monitoring::{metrics, resources, status::refused_peers},
-        writes::commit_stream::Answers,
     },
     clock::Clock,
     config::{
@@ -37,6 +34,8 @@ use crate::{
     peer::SPOKEN,
     tls::Incoming,
 };
+
+const STATUS: &str = "/quorate.v1.Ledger/Status";
 
 /// Why a node does not take part, and what to do.
 #[derive(Debug)]
@@ -70,8 +69,6 @@ pub struct Stopped {
     pub refused: RefusedPeers,
 }
 
-type Answer<T> = Result<Response<T>, Status>;
-
 impl Stopped {
     /// Answers clients until `shutdown` completes.
     ///
@@ -83,7 +80,8 @@ impl Stopped {
         shutdown: impl Future<Output = ()>,
     ) -> Result<(), ServeError> {
         let (intake, admin) = (Intake::new(&Limits::default(), None), Err(self.refusal()));
-        serve((LedgerServer::new(self), admin), || false, (incoming, intake), shutdown).await
+        let ledger = service_fn(move |request| self.clone().answer(request).never_error());
+        serve((ledger, admin), || false, (incoming, intake), shutdown).await
     }
 
     fn refusal(&self) -> Status {
@@ -91,110 +89,22 @@ impl Stopped {
         Reason::NodeStopped.refuse(format!("this node {not}: {}", self.why.text()))
     }
 
-    fn refuse<T>(&self) -> Answer<T> {
-        Err(self.refusal())
+    async fn answer(self, request: hyper::Request<Body>) -> hyper::Response<Body> {
+        if request.uri().path() != STATUS {
+            return self.refusal().into_http();
+        }
+        let status = service_fn(move |_: Request<v1::StatusRequest>| {
+            future::ok::<_, Status>(Response::new(self.status()))
+        });
+        Grpc::new(SizedCodec::<v1::StatusResponse, v1::StatusRequest>::default()).unary(status, request).await
     }
 
-    fn withheld(&self) -> SourceError {
-        SourceError::Unavailable(self.why.text().to_owned())
-    }
-}
-
-#[tonic::async_trait]
-impl Ledger for Stopped {
-    type ListTransactionsStream = Entries;
-    type SubscribeStream = Feed;
-    type CommitStreamStream = Answers;
-
-    async fn commit(&self, _: Request<v1::CommitRequest>) -> Answer<v1::CommitResponse> {
-        self.refuse()
-    }
-
-    async fn commit_stream(&self, _: Request<Streaming<v1::CommitStreamRequest>>) -> Answer<Answers> {
-        self.refuse()
-    }
-
-    async fn get(&self, _: Request<v1::GetRequest>) -> Answer<v1::GetResponse> {
-        self.refuse()
-    }
-
-    async fn get_many(&self, _: Request<v1::GetManyRequest>) -> Answer<v1::GetManyResponse> {
-        self.refuse()
-    }
-
-    async fn scan(&self, _: Request<v1::ScanRequest>) -> Answer<v1::ScanResponse> {
-        self.refuse()
-    }
-
-    async fn history(&self, _: Request<v1::HistoryRequest>) -> Answer<v1::HistoryResponse> {
-        self.refuse()
-    }
-
-    async fn get_transaction(
-        &self,
-        _: Request<v1::GetTransactionRequest>,
-    ) -> Answer<v1::GetTransactionResponse> {
-        self.refuse()
-    }
-
-    async fn list_transactions(&self, _: Request<v1::ListTransactionsRequest>) -> Answer<Entries> {
-        self.refuse()
-    }
-
-    async fn subscribe(&self, _: Request<v1::SubscribeRequest>) -> Answer<Feed> {
-        self.refuse()
-    }
-
-    async fn inclusion_proof(
-        &self,
-        _: Request<v1::InclusionProofRequest>,
-    ) -> Answer<v1::InclusionProofResponse> {
-        self.refuse()
-    }
-
-    async fn consistency_proof(
-        &self,
-        _: Request<v1::ConsistencyProofRequest>,
-    ) -> Answer<v1::ConsistencyProofResponse> {
-        self.refuse()
-    }
-
-    async fn get_checkpoint(
-        &self,
-        _: Request<v1::GetCheckpointRequest>,
-    ) -> Answer<v1::GetCheckpointResponse> {
-        self.refuse()
-    }
-
-    async fn create_ledger(&self, _: Request<v1::CreateLedgerRequest>) -> Answer<v1::CreateLedgerResponse> {
-        self.refuse()
-    }
-
-    async fn list_ledgers(&self, _: Request<v1::ListLedgersRequest>) -> Answer<v1::ListLedgersResponse> {
-        self.refuse()
-    }
-
-    async fn list_epochs(&self, _: Request<v1::ListEpochsRequest>) -> Answer<v1::ListEpochsResponse> {
-        self.refuse()
-    }
-
-    async fn submit_evidence(
-        &self,
-        _: Request<v1::SubmitEvidenceRequest>,
-    ) -> Answer<v1::SubmitEvidenceResponse> {
-        self.refuse()
-    }
-
-    async fn login(&self, _: Request<v1::LoginRequest>) -> Answer<v1::LoginResponse> {
-        self.refuse()
-    }
-
-    async fn status(&self, _: Request<v1::StatusRequest>) -> Answer<v1::StatusResponse> {
+    fn status(&self) -> v1::StatusResponse {
         let used = resources::read(&self.data_dir);
         let evidence = EvidenceFiles::open(&self.data_dir);
         let (why, is_fault) = (self.why.text().to_owned(), self.why.is_fault());
         let (fault, limitation) = if is_fault { (why, String::new()) } else { (String::new(), why) };
-        Ok(Response::new(v1::StatusResponse {
+        v1::StatusResponse {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             commit: crate::build_info::commit().to_owned(),
             cluster: self.cluster.origin.as_str().to_owned(),
@@ -214,7 +124,11 @@ impl Ledger for Stopped {
             refused_peers: refused_peers(&self.refused),
             system_documents: KNOWS_SIGNED_WRITES,
             ..v1::StatusResponse::default()
-        }))
+        }
+    }
+
+    fn withheld(&self) -> SourceError {
+        SourceError::Unavailable(self.why.text().to_owned())
     }
 }
 
