@@ -18,47 +18,30 @@ use quorate_ledger::{
 
 use crate::{
     blocks::first_transaction::{self, DEFAULT_LEDGER, FirstTransactionError},
-    consensus::{Consensus, Role},
-    context::NodeContext,
     membership::MembershipService,
     sequencer::{
-        Sequencer, SubmitError,
+        SubmitError,
         system_records::{self, RandomError},
     },
-    signer::Signer,
 };
 
 /// How long the leader waits between attempts.
 const TRY_EVERY: Duration = Duration::from_millis(200);
 
-pub(super) struct Bootstrap {
-    node: NodeContext,
-    consensus: Consensus,
-    sequencer: Sequencer,
-    signer: Signer,
-}
+pub(super) struct Bootstrap(pub(super) MembershipService);
 
 impl Bootstrap {
-    pub(super) fn new(membership: &MembershipService) -> Self {
-        Self {
-            node: membership.node().clone(),
-            consensus: membership.consensus().clone(),
-            sequencer: membership.sequencer().clone(),
-            signer: membership.signer().clone(),
-        }
-    }
-
     /// Runs until the cluster is founded.
     pub(super) async fn run(self) {
         let Ok(default) = LedgerName::new(DEFAULT_LEDGER) else {
             return;
         };
         while !self.is_done(&default) {
-            if self.consensus.status().borrow().role == Role::Leader
+            if self.0.leads()
                 && let Err(problem) = self.step().await
             {
                 if let BootstrapError::Records(FirstTransactionError::Store(fault)) = &problem {
-                    return self.node.health.fail(fault.to_string());
+                    return self.0.node().health.fail(fault.to_string());
                 }
                 tracing::info!(problem = problem.to_string(), "founding the cluster");
             }
@@ -68,19 +51,19 @@ impl Bootstrap {
 
     /// Whether the ledger `default` exists, and a continued history is recorded.
     fn is_done(&self, default: &LedgerName) -> bool {
-        let view = self.node.state.view();
+        let view = self.0.node().state.view();
         view.ledger(default).is_some() && view.cluster().continues.is_none()
     }
 
     async fn step(&self) -> Result<(), BootstrapError> {
-        if self.node.state.view().ledger(&LedgerName::system()).is_none() {
-            return self.sequencer.propose_first_block().await.map_err(Into::into);
+        if self.0.node().state.view().ledger(&LedgerName::system()).is_none() {
+            return self.0.sequencer().propose_first_block().await.map_err(Into::into);
         }
         self.submit(self.next_request()?).await
     }
 
     async fn submit(&self, request: Request) -> Result<(), BootstrapError> {
-        match self.sequencer.submit(request).await {
+        match self.0.sequencer().submit(request).await {
             Ok(RequestOutcome::Rejected(rejection)) => Err(rejection.into()),
             Ok(_) => Ok(()),
             Err(error) => Err(error.into()),
@@ -89,15 +72,15 @@ impl Bootstrap {
 
     /// The next renewal, or else the first transaction.
     fn next_request(&self) -> Result<Request, BootstrapError> {
-        let view = self.node.state.view();
-        let log_vkey = |name: &LedgerName| self.signer.log_key(name).verifier().to_string();
-        let renewed = first_transaction::next_renewal(&self.node.cluster, &view, log_vkey)?;
+        let view = self.0.node().state.view();
+        let log_vkey = |name: &LedgerName| self.0.signer().log_key(name).verifier().to_string();
+        let renewed = first_transaction::next_renewal(&self.0.node().cluster, &view, log_vkey)?;
         if !renewed.is_empty() {
             // A repeated renewal is rejected anyway, and an earlier leader could have used up a predictable key.
             let key = [renewal::IDEMPOTENCY_PREFIX, &system_records::salt()?].concat();
-            return Ok(system_records::request(key.into(), renewed, Vec::new(), &self.node.clock)?);
+            return Ok(system_records::request(key.into(), renewed, Vec::new(), &self.0.node().clock)?);
         }
-        let records = first_transaction::records(&self.node.cluster, &view, log_vkey)?;
+        let records = first_transaction::records(&self.0.node().cluster, &view, log_vkey)?;
         let keys = records.iter().map(|(key, _)| Bytes::from(key.clone()));
         // A continued history has the other records already.
         let lineage = keys.clone().next().filter(|_| view.cluster().continues.is_some());
@@ -105,12 +88,8 @@ impl Bootstrap {
             Some(key) => vec![Precondition::Absent(key.clone())],
             None => keys.map(Precondition::Absent).collect(),
         };
-        Ok(system_records::request(
-            lineage.unwrap_or(Bytes::from_static(b"found")),
-            records,
-            new,
-            &self.node.clock,
-        )?)
+        let key = lineage.unwrap_or(Bytes::from_static(b"found"));
+        Ok(system_records::request(key, records, new, &self.0.node().clock)?)
     }
 }
 

@@ -110,7 +110,7 @@ impl Node {
         let witnesses = activity.witnesses.clone();
         witness::start(&node, &config.witness, signer.clone(), consensus.clone(), witnesses)?;
         membership::start(&membership, vkey, known_peers, &peers);
-        tokio::spawn(Bootstrap::new(&membership).run());
+        tokio::spawn(Bootstrap(membership.clone()).run());
         let trail = AuditTrail::start(&node, &sequencer, &signer, &peers);
         let api = Api::new(ApiParts {
             node: node.clone(),

@@ -37,21 +37,21 @@ impl Api {
         &self,
         name: &'static str,
         request: Request<Q>,
-        work: impl FnOnce(Api, Q, Caller) -> F + Send,
+        work: impl FnOnce(Q, Caller) -> F + Send,
     ) -> Answer<A>
     where
         Q: Subject + Administrative + Send + Sync,
         A: Send,
         F: Future<Output = Result<A, Problem>> + Send,
     {
-        let recorded = |api: Api, asked: Q, _, caller: Caller| async move {
+        let recorded = |asked: Q, _, caller: Caller| async move {
             let action = asked.action();
             if !action.is_replicated() {
-                api.check_listed(&caller)?;
-            } else if caller.admin_signature.is_none() && api.is_hardened() {
+                self.check_listed(&caller)?;
+            } else if caller.admin_signature.is_none() && self.is_hardened() {
                 return Err(HardeningError::SignatureRequired { action: name.to_owned() }.into());
             }
-            api.recorded(action, &caller, work(api.clone(), asked, caller.clone())).await
+            self.recorded(action, &caller, work(asked, caller.clone())).await
         };
         self.call_by(name, request, recorded).await
     }
@@ -212,50 +212,47 @@ impl Admin for Api {
         &self,
         request: Request<v1::ListMembersRequest>,
     ) -> Answer<v1::ListMembersResponse> {
-        let work = |api: Api, v1::ListMembersRequest {}, _| async move { api.members_now() };
-        self.call("ListMembers", request, work).await
+        self.call("ListMembers", request, |_, _| async move { self.members_now() }).await
     }
 
     async fn invite(&self, request: Request<v1::InviteRequest>) -> Answer<v1::InviteResponse> {
-        self.administer("Invite", request, |api, asked, caller| async move {
-            api.invite_node(asked, &caller).await
-        })
-        .await
+        let work = |asked, caller| async move { self.invite_node(asked, &caller).await };
+        self.administer("Invite", request, work).await
     }
 
     async fn promote(&self, request: Request<v1::PromoteRequest>) -> Answer<v1::ChangeResponse> {
-        let work = |api: Api, asked: v1::PromoteRequest, caller| async move {
+        let work = |asked: v1::PromoteRequest, caller| async move {
             let id = node("node_id", asked.node_id)?;
-            Ok(changed(api.membership_for(&caller)?.promote(id, asked.expected_epoch).await?))
+            Ok(changed(self.membership_for(&caller)?.promote(id, asked.expected_epoch).await?))
         };
         self.administer("Promote", request, work).await
     }
 
     async fn remove(&self, request: Request<v1::RemoveRequest>) -> Answer<v1::ChangeResponse> {
-        let work = |api: Api, asked: v1::RemoveRequest, caller| async move {
+        let work = |asked: v1::RemoveRequest, caller| async move {
             let id = node("node_id", asked.node_id)?;
-            Ok(changed(api.membership_for(&caller)?.remove(id, asked.expected_epoch, asked.approval).await?))
+            Ok(changed(self.membership_for(&caller)?.remove(id, asked.expected_epoch, asked.approval).await?))
         };
         self.administer("Remove", request, work).await
     }
 
     async fn replace(&self, request: Request<v1::ReplaceRequest>) -> Answer<v1::ChangeResponse> {
-        let work = |api: Api, asked: v1::ReplaceRequest, caller| async move {
+        let work = |asked: v1::ReplaceRequest, caller| async move {
             let old = node("old_node_id", asked.old_node_id)?;
             let new = node("new_node_id", asked.new_node_id)?;
-            Ok(changed(api.membership_for(&caller)?.replace(old, new, asked.expected_epoch).await?))
+            Ok(changed(self.membership_for(&caller)?.replace(old, new, asked.expected_epoch).await?))
         };
         self.administer("Replace", request, work).await
     }
 
     async fn move_nodes(&self, request: Request<v1::MoveNodesRequest>) -> Answer<v1::ChangeResponse> {
-        let work = |api: Api, asked: v1::MoveNodesRequest, caller| async move {
+        let work = |asked: v1::MoveNodesRequest, caller| async move {
             let moves = asked.nodes.into_iter().map(|moved| {
                 let v1::MovedNode { node_id, client_address: client, peer_address: peer } = moved;
                 node("nodes.node_id", node_id).map(|node| Move { node, client, peer })
             });
             let moves = moves.collect::<Result<Vec<_>, _>>()?;
-            Ok(changed(api.membership_for(&caller)?.move_nodes(&moves, asked.expected_epoch).await?))
+            Ok(changed(self.membership_for(&caller)?.move_nodes(&moves, asked.expected_epoch).await?))
         };
         self.administer("MoveNodes", request, work).await
     }
@@ -264,50 +261,49 @@ impl Admin for Api {
         &self,
         request: Request<v1::TransferLeadershipRequest>,
     ) -> Answer<v1::TransferLeadershipResponse> {
-        let work = |api: Api, asked: v1::TransferLeadershipRequest, _| async move {
+        let work = |asked: v1::TransferLeadershipRequest, _| async move {
             let to = (asked.node_id != 0).then_some(NodeId::new(asked.node_id));
-            let leader = api.membership()?.transfer(to).await?;
+            let leader = self.membership()?.transfer(to).await?;
             Ok(v1::TransferLeadershipResponse { leader: leader.get() })
         };
         self.administer("TransferLeadership", request, work).await
     }
 
     async fn freeze(&self, request: Request<v1::FreezeRequest>) -> Answer<v1::FreezeResponse> {
-        let work = |api: Api, asked: v1::FreezeRequest, caller| async move {
+        let work = |asked: v1::FreezeRequest, caller| async move {
             let about = (asked.ledger.as_str(), asked.reason.as_str());
-            api.set_frozen(FreezeState::Frozen, about, asked.expected_revision, &caller).await
+            self.set_frozen(FreezeState::Frozen, about, asked.expected_revision, &caller).await
         };
         self.administer("Freeze", request, work).await
     }
 
     async fn thaw(&self, request: Request<v1::ThawRequest>) -> Answer<v1::FreezeResponse> {
-        let work = |api: Api, asked: v1::ThawRequest, caller| async move {
+        let work = |asked: v1::ThawRequest, caller| async move {
             let about = (asked.ledger.as_str(), asked.reason.as_str());
-            api.set_frozen(FreezeState::Thawed, about, asked.expected_revision, &caller).await
+            self.set_frozen(FreezeState::Thawed, about, asked.expected_revision, &caller).await
         };
         self.administer("Thaw", request, work).await
     }
 
     async fn drop_ledger(&self, request: Request<v1::DropLedgerRequest>) -> Answer<v1::DropLedgerResponse> {
-        let work = |api: Api, asked, caller| async move { api.drop_archived(asked, &caller).await };
+        let work = |asked, caller| async move { self.drop_archived(asked, &caller).await };
         self.administer("DropLedger", request, work).await
     }
 
     async fn list_access(&self, request: Request<v1::ListAccessRequest>) -> Answer<v1::ListAccessResponse> {
-        let work = |api: Api, v1::ListAccessRequest {}, _| async move { api.access_now() };
-        self.call("ListAccess", request, work).await
+        self.call("ListAccess", request, |_, _| async move { self.access_now() }).await
     }
 
     async fn change_access(
         &self,
         request: Request<v1::ChangeAccessRequest>,
     ) -> Answer<v1::ChangeAccessResponse> {
-        let work = |api: Api, asked, caller| async move { api.change_access(asked, &caller).await };
+        let work = |asked, caller| async move { self.change_access(asked, &caller).await };
         self.administer("ChangeAccess", request, work).await
     }
 
     async fn harden(&self, request: Request<v1::HardenRequest>) -> Answer<v1::ChangeAccessResponse> {
-        let work = |api: Api, asked, caller| async move { api.write_hardening(asked, &caller).await };
+        let work = |asked, caller| async move { self.write_hardening(asked, &caller).await };
         self.administer("Harden", request, work).await
     }
 
@@ -315,7 +311,7 @@ impl Admin for Api {
         &self,
         request: Request<v1::AcceptRestoreRequest>,
     ) -> Answer<v1::ChangeAccessResponse> {
-        let work = |api: Api, asked, caller| async move { api.write_acceptance(asked, &caller).await };
+        let work = |asked, caller| async move { self.write_acceptance(asked, &caller).await };
         self.administer("AcceptRestore", request, work).await
     }
 
@@ -323,7 +319,7 @@ impl Admin for Api {
         &self,
         request: Request<v1::ExpireLedgerRequest>,
     ) -> Answer<v1::ChangeAccessResponse> {
-        let work = |api: Api, asked, caller| async move { api.write_expiry(asked, &caller).await };
+        let work = |asked, caller| async move { self.write_expiry(asked, &caller).await };
         self.administer("ExpireLedger", request, work).await
     }
 
@@ -331,20 +327,20 @@ impl Admin for Api {
         &self,
         request: Request<v1::ReportBackupRequest>,
     ) -> Answer<v1::ReportBackupResponse> {
-        let work = |api: Api, report, _, caller| async move { api.record_backup(report, &caller).await };
+        let work = |report, _, caller| async move { self.record_backup(report, &caller).await };
         self.call_by("ReportBackup", request, work).await
     }
 
     async fn depose(&self, request: Request<v1::DeposeRequest>) -> Answer<v1::DeposeResponse> {
-        let work = |api: Api, asked: v1::DeposeRequest, _| async move {
-            let leader = api.membership()?.depose(node("node_id", asked.node_id)?, asked.undo).await?;
-            let node_id = api.parts().node.id.get();
+        let work = |asked: v1::DeposeRequest, _| async move {
+            let leader = self.membership()?.depose(node("node_id", asked.node_id)?, asked.undo).await?;
+            let node_id = self.parts().node.id.get();
             Ok(v1::DeposeResponse { node_id, leader: leader.map_or(0, NodeId::get) })
         };
         self.administer("Depose", request, work).await
     }
 
     async fn drain(&self, request: Request<v1::DrainRequest>) -> Answer<v1::DrainResponse> {
-        self.administer("Drain", request, |api, asked, _| async move { api.drain_node(asked).await }).await
+        self.administer("Drain", request, |asked, _| self.drain_node(asked)).await
     }
 }

@@ -35,13 +35,13 @@ impl Api {
         &self,
         name: &'static str,
         request: Request<Q>,
-        work: impl FnOnce(Api, Q, Deadline) -> F + Send,
+        work: impl FnOnce(Q, Deadline) -> F + Send,
     ) -> Result<Response<A>, Status>
     where
         Q: Subject + Send + Sync,
         F: Future<Output = Result<A, Problem>> + Send,
     {
-        self.call_by(name, request, |api, asked, until, _| work(api, asked, until)).await
+        self.call_by(name, request, |asked, until, _| work(asked, until)).await
     }
 
     /// The same for work that depends on who is calling.
@@ -49,7 +49,7 @@ impl Api {
         &self,
         name: &'static str,
         request: Request<Q>,
-        work: impl FnOnce(Api, Q, Deadline, Caller) -> F + Send,
+        work: impl FnOnce(Q, Deadline, Caller) -> F + Send,
     ) -> Result<Response<A>, Status>
     where
         Q: Subject + Send + Sync,
@@ -64,7 +64,7 @@ impl Api {
         let (asked, holder) = (timeout_of(request.metadata()), self.holder(&caller));
         let trace = Trace::of_caller(request.metadata().as_ref());
         let reading = Reading::of(name, &origin, request.get_ref());
-        let work = |deadline| work(self.clone(), request.into_inner(), deadline, caller);
+        let work = |deadline| work(request.into_inner(), deadline, caller);
         let mut answer = self.timed(name, (asked, &holder), trace, work).await;
         if let Some(reading) = reading {
             answer = reading.confirm(self, answer);
@@ -184,46 +184,32 @@ impl Ledger for Api {
 
     async fn commit(&self, request: Request<v1::CommitRequest>) -> Answer<v1::CommitResponse> {
         let compares = CallOrigin::of(&request).compares_answers;
-        let work = move |api: Api, asked, until, caller| async move {
-            api.answer_commit(asked, until, caller, compares).await
-        };
+        let work = |asked, until, caller| self.answer_commit(asked, until, caller, compares);
         self.call_by("Commit", request, work).await
     }
 
     async fn commit_stream(&self, request: Request<Streaming<v1::CommitStreamRequest>>) -> Answer<Answers> {
         let origin = CallOrigin::of(&request);
         let of_commits = origin.clone();
-        let work = move |api: Api, asked: Streaming<_>, _| async move {
-            api.answer_commit_stream(asked, of_commits)
-        };
+        let work = move |asked: Streaming<_>, _| async move { self.answer_commit_stream(asked, of_commits) };
         let answers = self.call("CommitStream", request, work).await?;
         Ok(answers.map(|answers| self.while_permitted("CommitStream", origin, AnyLedger, answers)))
     }
 
     async fn get(&self, request: Request<v1::GetRequest>) -> Answer<v1::GetResponse> {
-        self.call("Get", request, |api, asked, until| async move { api.get_with_time(asked, until).await })
-            .await
+        self.call("Get", request, |asked, until| self.get_with_time(asked, until)).await
     }
 
     async fn get_many(&self, request: Request<v1::GetManyRequest>) -> Answer<v1::GetManyResponse> {
-        self.call("GetMany", request, |api, asked, until| async move {
-            api.get_many_with_times(asked, until).await
-        })
-        .await
+        self.call("GetMany", request, |asked, until| self.get_many_with_times(asked, until)).await
     }
 
     async fn scan(&self, request: Request<v1::ScanRequest>) -> Answer<v1::ScanResponse> {
-        self.call("Scan", request, |api, asked, until| async move { api.scan_with_times(asked, until).await })
-            .await
+        self.call("Scan", request, |asked, until| self.scan_with_times(asked, until)).await
     }
 
     async fn history(&self, request: Request<v1::HistoryRequest>) -> Answer<v1::HistoryResponse> {
-        self.call(
-            "History",
-            request,
-            |api, asked, until| async move { api.answer_history(asked, until).await },
-        )
-        .await
+        self.call("History", request, |asked, until| self.answer_history(asked, until)).await
     }
 
     async fn get_transaction(
@@ -231,23 +217,20 @@ impl Ledger for Api {
         request: Request<v1::GetTransactionRequest>,
     ) -> Answer<v1::GetTransactionResponse> {
         let origin = CallOrigin::of(&request);
-        let work = move |api: Api, asked, until| async move {
-            api.answer_get_transaction(asked, until, &origin).await
-        };
+        let work = |asked, until| self.answer_get_transaction(asked, until, &origin);
         self.call("GetTransaction", request, work).await
     }
 
     async fn list_transactions(&self, request: Request<v1::ListTransactionsRequest>) -> Answer<Entries> {
         let (origin, subject) = (CallOrigin::of(&request), request.get_ref().clone());
-        let work =
-            |api: Api, asked, _, caller| async move { api.answer_list_transactions(asked, &caller).await };
+        let work = |asked, _, caller| async move { self.answer_list_transactions(asked, &caller).await };
         let entries = self.call_by("ListTransactions", request, work).await?;
         Ok(entries.map(|entries| self.while_permitted("ListTransactions", origin, subject, entries)))
     }
 
     async fn subscribe(&self, request: Request<v1::SubscribeRequest>) -> Answer<Feed> {
         let (origin, subject) = (CallOrigin::of(&request), request.get_ref().clone());
-        let work = |api: Api, asked, _, caller| async move { api.answer_subscribe(asked, &caller).await };
+        let work = |asked, _, caller| async move { self.answer_subscribe(asked, &caller).await };
         let feed = self.call_by("Subscribe", request, work).await?;
         Ok(feed.map(|feed| self.while_permitted("Subscribe", origin, subject, feed)))
     }
@@ -256,31 +239,28 @@ impl Ledger for Api {
         &self,
         request: Request<v1::InclusionProofRequest>,
     ) -> Answer<v1::InclusionProofResponse> {
-        let work = |api: Api, asked, _| async move { api.answer_inclusion_proof(asked).await };
-        self.call("InclusionProof", request, work).await
+        self.call("InclusionProof", request, |asked, _| self.answer_inclusion_proof(asked)).await
     }
 
     async fn consistency_proof(
         &self,
         request: Request<v1::ConsistencyProofRequest>,
     ) -> Answer<v1::ConsistencyProofResponse> {
-        let work = |api: Api, asked, _| async move { api.answer_consistency_proof(asked).await };
-        self.call("ConsistencyProof", request, work).await
+        self.call("ConsistencyProof", request, |asked, _| self.answer_consistency_proof(asked)).await
     }
 
     async fn get_checkpoint(
         &self,
         request: Request<v1::GetCheckpointRequest>,
     ) -> Answer<v1::GetCheckpointResponse> {
-        let work = |api: Api, asked, until| async move { api.answer_get_checkpoint(asked, until).await };
-        self.call("GetCheckpoint", request, work).await
+        self.call("GetCheckpoint", request, |asked, until| self.answer_get_checkpoint(asked, until)).await
     }
 
     async fn create_ledger(
         &self,
         request: Request<v1::CreateLedgerRequest>,
     ) -> Answer<v1::CreateLedgerResponse> {
-        let work = |api: Api, asked, _, caller| async move { api.answer_create_ledger(asked, &caller).await };
+        let work = |asked, _, caller| async move { self.answer_create_ledger(asked, &caller).await };
         self.call_by("CreateLedger", request, work).await
     }
 
@@ -289,27 +269,22 @@ impl Ledger for Api {
         request: Request<v1::ListLedgersRequest>,
     ) -> Answer<v1::ListLedgersResponse> {
         let origin = CallOrigin::of(&request);
-        let work = move |api: Api, v1::ListLedgersRequest {}, _| async move {
-            api.answer_list_ledgers(&origin).await
-        };
-        self.call("ListLedgers", request, work).await
+        self.call("ListLedgers", request, |_, _| self.answer_list_ledgers(&origin)).await
     }
 
     async fn list_epochs(&self, request: Request<v1::ListEpochsRequest>) -> Answer<v1::ListEpochsResponse> {
-        let work = |api: Api, asked, until| async move { api.answer_list_epochs(asked, until).await };
-        self.call("ListEpochs", request, work).await
+        self.call("ListEpochs", request, |asked, until| self.answer_list_epochs(asked, until)).await
     }
 
     async fn submit_evidence(
         &self,
         request: Request<v1::SubmitEvidenceRequest>,
     ) -> Answer<v1::SubmitEvidenceResponse> {
-        let work = |api: Api, asked, _| async move { api.answer_submit_evidence(asked).await };
-        self.call("SubmitEvidence", request, work).await
+        self.call("SubmitEvidence", request, |asked, _| self.answer_submit_evidence(asked)).await
     }
 
     async fn login(&self, request: Request<v1::LoginRequest>) -> Answer<v1::LoginResponse> {
-        let work = |api: Api, asked, _, caller| async move { api.answer_login(asked, &caller).await };
+        let work = |asked, _, caller| async move { self.answer_login(asked, &caller).await };
         self.call_by("Login", request, work).await
     }
 
