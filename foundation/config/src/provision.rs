@@ -295,11 +295,8 @@ fn write_certificates(
     files::write_public(&tls.join("authority.crt"), authority.certificate_pem().as_bytes())?;
     let server = authority.issue_server(&node.names(), now)?;
     let peer = authority.issue_peer(PeerIdentity { cluster, node: NodeId::new(node.id) }, now)?;
-    for (name, issued) in [("server", server), ("peer", peer)] {
-        files::write_public(&tls.join(format!("{name}.crt")), issued.certificate.as_bytes())?;
-        files::write_secret(&tls.join(format!("{name}.key")), issued.key.as_bytes())?;
-    }
-    Ok(())
+    write_pair(&tls, "server", &server)?;
+    write_pair(&tls, "peer", &peer)
 }
 
 /// Name of the folder with an operator's certificate, and of the files in it without their endings.

@@ -55,21 +55,17 @@ pub struct Connection {
 }
 
 /// A TCP stream, a TLS stream or a simulated link.
-trait Io: AsyncRead + AsyncWrite + Send + Sync + Unpin + 'static {}
+pub(super) trait Io: AsyncRead + AsyncWrite + Send + Sync + Unpin + 'static {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin + 'static> Io for T {}
 
 impl Connection {
-    pub(super) fn plain(stream: TcpStream, local: SocketAddr, remote: SocketAddr) -> Self {
-        Self::new(stream, local, remote)
-    }
-
     pub(super) fn simulated(link: Box<dyn Link>) -> Self {
         let (local, remote) = link.ends();
         Self::new(link, local, remote)
     }
 
-    fn new(io: impl Io, local: SocketAddr, remote: SocketAddr) -> Self {
+    pub(super) fn new(io: impl Io, local: SocketAddr, remote: SocketAddr) -> Self {
         let info = ConnectionInfo {
             local,
             remote,

@@ -367,7 +367,7 @@ async fn handshake(stream: TcpStream, security: &Security) -> io::Result<Connect
     }
     let (local, remote) = connection::prepare(&stream)?;
     let Some(config) = security.config() else {
-        return Ok(Connection::plain(stream, local, remote));
+        return Ok(Connection::new(stream, local, remote));
     };
     let tls = TlsAcceptor::from(config).accept(stream).await.map_err(verify::reason)?;
     let (peer, client) = match security {

@@ -68,34 +68,17 @@ impl PeerTls {
         Ok(())
     }
 
-    /// Connects to the node `expected` at `address` ("host:port") within `timeout`, and makes sure it is that
-    /// node. With TLS 1.3 the other side's verdict on *our* certificate arrives with the first read.
-    ///
-    /// # Errors
-    /// [`DialError`].
-    pub async fn dial(
-        &self,
-        address: &str,
-        expected: NodeId,
-        timeout: Duration,
-    ) -> Result<Connection, DialError> {
+    /// Connects to the node `expected`, and makes sure it is that node. With TLS 1.3 the other side's verdict on *our*
+    /// certificate arrives with the first read.
+    async fn connect(&self, address: &str, expected: NodeId) -> Result<Connection, DialError> {
         let connector = TlsConnector::from(Arc::new(self.client_config(expected, address)?));
         let name =
             ServerName::try_from("peer").map_err(|_| DialError::refused(address, expected, "bad name"))?;
-        let connect = async {
-            let tcp = TcpStream::connect(address)
-                .await
-                .map_err(|source| DialError::io(address, expected, source))?;
-            let (local, remote) =
-                connection::prepare(&tcp).map_err(|s| DialError::io(address, expected, s))?;
-            let tls = connector.connect(name, tcp).await;
-            let tls = tls.map_err(|source| DialError::io(address, expected, verify::reason(source)))?;
-            Ok(Connection::tls(tls.into(), local, remote, Some(expected)))
-        };
-        match tokio::time::timeout(timeout, connect).await {
-            Ok(connected) => connected,
-            Err(_) => Err(DialError::Timeout { address: address.to_owned(), node: expected, timeout }),
-        }
+        let failed = |source| DialError::io(address, expected, source);
+        let tcp = TcpStream::connect(address).await.map_err(failed)?;
+        let (local, remote) = connection::prepare(&tcp).map_err(failed)?;
+        let tls = connector.connect(name, tcp).await.map_err(verify::reason).map_err(failed)?;
+        Ok(Connection::tls(tls.into(), local, remote, Some(expected)))
     }
 
     pub(super) fn server(&self) -> Arc<ServerConfig> {
@@ -191,14 +174,16 @@ impl PeerSecurity {
         expected: NodeId,
         timeout: Duration,
     ) -> Result<Connection, DialError> {
-        let connect = match self {
-            Self::Tls(tls) => return tls.dial(address, expected, timeout).await,
-            Self::Plaintext => connect_plain(address),
+        let connect = async {
+            match self {
+                Self::Tls(tls) => tls.connect(address, expected).await,
+                Self::Plaintext => {
+                    connect_plain(address).await.map_err(|source| DialError::io(address, expected, source))
+                }
+            }
         };
-        match tokio::time::timeout(timeout, connect).await {
-            Ok(connected) => connected.map_err(|source| DialError::io(address, expected, source)),
-            Err(_) => Err(DialError::Timeout { address: address.to_owned(), node: expected, timeout }),
-        }
+        let timed_out = |_| DialError::Timeout { address: address.to_owned(), node: expected, timeout };
+        tokio::time::timeout(timeout, connect).await.map_err(timed_out)?
     }
 }
 
@@ -208,7 +193,7 @@ async fn connect_plain(address: &str) -> io::Result<Connection> {
     }
     let tcp = TcpStream::connect(address).await?;
     let (local, remote) = connection::prepare(&tcp)?;
-    Ok(Connection::plain(tcp, local, remote))
+    Ok(Connection::new(tcp, local, remote))
 }
 
 impl fmt::Debug for PeerTls {

@@ -69,16 +69,6 @@ impl CertificateEnds {
         let ends = lock(&self.0);
         ends.server_authority.into_iter().chain(ends.peer_authority).min_by_key(|validity| validity.until)
     }
-
-    /// Sets when the certificate that clients see expires.
-    pub fn server(&self, at: Option<Micros>) {
-        lock(&self.0).server = at;
-    }
-
-    /// Sets when the certificate that nodes see expires.
-    pub fn peer(&self, at: Option<Micros>) {
-        lock(&self.0).peer = at;
-    }
 }
 
 /// Replaces the certificates of a running node by those in its files.
@@ -121,10 +111,10 @@ impl Reloader {
         let roots = Roots::load(&files.authority)?;
         let server = ServerTls::with_operators(&credentials, &roots, own.cluster)?;
         let ends = CertificateEnds::default();
-        ends.server(expires_at("server", credentials.expires_at()));
+        lock(&ends.0).server = expires_at("server", credentials.expires_at());
         lock(&ends.0).server_authority = credentials.authority_validity(&files.authority);
         let credentials = Credentials::load(&files.peer_certificate, &files.peer_key)?;
-        ends.peer(expires_at("peer", credentials.expires_at()));
+        lock(&ends.0).peer = expires_at("peer", credentials.expires_at());
         lock(&ends.0).peer_authority = credentials.authority_validity(&files.authority);
         let peer = PeerTls::new(own, credentials, roots, clock.now())?;
         Ok(Self { files: files.clone(), server, peer, clock: clock.clone(), ends, server_files, peer_files })
@@ -178,7 +168,7 @@ impl Reloader {
         let credentials = Credentials::load(&self.files.server_certificate, &self.files.server_key)?;
         credentials.check_valid(self.clock.now())?;
         self.server.replace(&credentials, &Roots::load(&self.files.authority)?)?;
-        self.ends.server(expires_at("server", credentials.expires_at()));
+        lock(&self.ends.0).server = expires_at("server", credentials.expires_at());
         lock(&self.ends.0).server_authority = credentials.authority_validity(&self.files.authority);
         Ok(())
     }
@@ -188,7 +178,7 @@ impl Reloader {
         let until = credentials.expires_at();
         let authority = credentials.authority_validity(&self.files.authority);
         self.peer.replace(credentials, Roots::load(&self.files.authority)?, self.clock.now())?;
-        self.ends.peer(expires_at("peer", until));
+        lock(&self.ends.0).peer = expires_at("peer", until);
         lock(&self.ends.0).peer_authority = authority;
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Who gets through a handshake between nodes, and who does not.
 
 use super::{
-    super::{Limits, Security, listen},
+    super::{Limits, PeerSecurity, Security, listen},
     *,
 };
 
@@ -37,7 +37,7 @@ async fn two_nodes_of_a_cluster_know_each_other() {
     let address = listener.local_addr().to_string();
     let mut incoming = listener.incoming();
     let two = peer(&authority, node(CLUSTER, 2));
-    let dialled = two.dial(&address, NodeId::new(1), PATIENCE).await.unwrap();
+    let dialled = PeerSecurity::Tls(two.clone()).dial(&address, NodeId::new(1), PATIENCE).await.unwrap();
     let accepted = incoming.accept().await.unwrap();
     assert_eq!(dialled.info().peer, Some(NodeId::new(1)));
     assert_eq!(accepted.info().peer, Some(NodeId::new(2)));
@@ -83,16 +83,17 @@ async fn a_node_talks_only_to_the_node_it_dialled() {
     let authority = authority();
     let address = node_one(peer(&authority, node(CLUSTER, 1))).await;
     let two = peer(&authority, node(CLUSTER, 2));
-    let error = two.dial(&address, NodeId::new(3), PATIENCE).await.unwrap_err();
+    let error = PeerSecurity::Tls(two.clone()).dial(&address, NodeId::new(3), PATIENCE).await.unwrap_err();
     let text = explain(&error);
     assert!(text.contains("node 3 was expected") && text.contains("node 1 answered"), "{text}");
 
     let elsewhere = peer(&authority, node(OTHER_CLUSTER, 2));
-    let error = elsewhere.dial(&address, NodeId::new(1), PATIENCE).await.unwrap_err();
+    let error =
+        PeerSecurity::Tls(elsewhere.clone()).dial(&address, NodeId::new(1), PATIENCE).await.unwrap_err();
     assert!(explain(&error).contains("belongs to cluster"), "{}", explain(&error));
 
     let strangers = peer(&super::authority(), node(CLUSTER, 2));
-    assert!(strangers.dial(&address, NodeId::new(1), PATIENCE).await.is_err());
+    assert!(PeerSecurity::Tls(strangers.clone()).dial(&address, NodeId::new(1), PATIENCE).await.is_err());
 }
 
 #[tokio::test]
@@ -103,7 +104,7 @@ async fn a_server_meant_for_clients_is_no_peer() {
     let address = listener.local_addr().to_string();
     echo(listener.incoming());
     let two = peer(&authority, node(CLUSTER, 2));
-    let error = two.dial(&address, NodeId::new(1), PATIENCE).await.unwrap_err();
+    let error = PeerSecurity::Tls(two.clone()).dial(&address, NodeId::new(1), PATIENCE).await.unwrap_err();
     assert!(explain(&error).contains("names no node"), "{}", explain(&error));
 }
 
@@ -112,7 +113,8 @@ async fn a_silent_peer_is_given_up_in_time() {
     let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = silent.local_addr().unwrap().to_string();
     let two = peer(&authority(), node(CLUSTER, 2));
-    let dialled = two.dial(&address, NodeId::new(1), Duration::from_millis(100)).await;
+    let dialled =
+        PeerSecurity::Tls(two.clone()).dial(&address, NodeId::new(1), Duration::from_millis(100)).await;
     assert!(matches!(dialled, Err(super::super::DialError::Timeout { .. })));
 }
 
@@ -123,18 +125,18 @@ async fn a_cluster_moves_to_a_new_authority_without_dropping_a_connection() {
     let one = peer(&old, node(CLUSTER, 1));
     let address = node_one(one.clone()).await;
     let two = peer(&old, node(CLUSTER, 2));
-    let mut first = two.dial(&address, NodeId::new(1), PATIENCE).await.unwrap();
+    let mut first = PeerSecurity::Tls(two.clone()).dial(&address, NodeId::new(1), PATIENCE).await.unwrap();
     assert!(alive(&mut first).await);
 
     // Node 2 already has the new authority's certificate; node 1 does not believe it yet.
     let issued = new.issue_peer(node(CLUSTER, 2), now()).unwrap();
     two.replace(credentials(&issued), both.clone(), now()).unwrap();
-    let mut refused = two.dial(&address, NodeId::new(1), PATIENCE).await.unwrap();
+    let mut refused = PeerSecurity::Tls(two.clone()).dial(&address, NodeId::new(1), PATIENCE).await.unwrap();
     assert!(!alive(&mut refused).await, "the verdict arrives with the first read");
 
     let issued = new.issue_peer(node(CLUSTER, 1), now()).unwrap();
     one.replace(credentials(&issued), both, now()).unwrap();
-    let mut second = two.dial(&address, NodeId::new(1), PATIENCE).await.unwrap();
+    let mut second = PeerSecurity::Tls(two.clone()).dial(&address, NodeId::new(1), PATIENCE).await.unwrap();
     assert!(alive(&mut second).await && alive(&mut first).await);
 }
 
@@ -146,6 +148,7 @@ async fn a_bad_replacement_changes_nothing() {
     let wrong = authority.issue_peer(node(CLUSTER, 5), now()).unwrap();
     assert!(one.replace(credentials(&wrong), roots(&authority), now()).is_err());
     let two = peer(&authority, node(CLUSTER, 2));
-    let mut connection = two.dial(&address, NodeId::new(1), PATIENCE).await.unwrap();
+    let mut connection =
+        PeerSecurity::Tls(two.clone()).dial(&address, NodeId::new(1), PATIENCE).await.unwrap();
     assert!(alive(&mut connection).await);
 }

@@ -3,7 +3,7 @@
 use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
 use super::{
-    super::{Limits, Reloader, Security, listen},
+    super::{Limits, PeerSecurity, Reloader, Security, listen},
     *,
 };
 use crate::tls::CertificateFiles;
@@ -121,7 +121,10 @@ async fn a_node_changes_authority_and_never_becomes_another_node() {
     let mut reloader = folder.reloader();
     let address = serve(Security::Peer(reloader.peer())).await;
     let (by_old, by_new) = (peer(&old, node(CLUSTER, 2)), peer(&new, node(CLUSTER, 2)));
-    let dial = async |by: &PeerTls| match by.dial(&address, NodeId::new(1), PATIENCE).await {
+    let dial = async |by: &PeerTls| match PeerSecurity::Tls(by.clone())
+        .dial(&address, NodeId::new(1), PATIENCE)
+        .await
+    {
         Ok(mut connection) => alive(&mut connection).await,
         Err(_) => false,
     };
