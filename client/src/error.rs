@@ -414,6 +414,10 @@ impl Error {
     }
 
     /// A rejection that the client itself decides.
+    pub(crate) fn not_found(reason: &str, message: String) -> Self {
+        Self::NotFound { reason: reason.to_owned(), message }
+    }
+
     pub(crate) fn rejected(reason: &str, field: &str, message: String) -> Self {
         let (reason, field) = (reason.to_owned(), field.to_owned());
         Self::Rejected(Box::new(Rejection { reason, message, field, precondition: None }))

@@ -164,10 +164,10 @@ impl Ledger {
         // never looked up.
         let read = Box::pin(self.get(registry::key_of(name), ReadOptions::new())).await?;
         let Some(value) = read.value else {
-            return Err(Error::NotFound {
-                reason: "unknown_ledger".to_owned(),
-                message: format!("the cluster has no ledger {name} (proven by its registry)"),
-            });
+            return Err(Error::not_found(
+                "unknown_ledger",
+                format!("the cluster has no ledger {name} (proven by its registry)"),
+            ));
         };
         let origin = self.client.cluster().ledger(name).to_string();
         registry::parse(&value.value, name, &origin).map_err(|error| {

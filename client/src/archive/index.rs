@@ -261,7 +261,7 @@ impl Index {
 
     fn beyond_end(&self) -> Error {
         let message = format!("the position is beyond the end: the ledger has size {}", self.size());
-        Error::NotFound { reason: "out_of_range".to_owned(), message }
+        Error::not_found("out_of_range", message)
     }
 }
 

@@ -119,7 +119,6 @@ impl FromArchive for v1::GetTransactionRequest {
     }
 
     fn answer(self, index: Arc<Index>, checkpoint: Checkpoint) -> Result<v1::GetTransactionResponse, Error> {
-        let not_found = |reason: &str, message| Error::NotFound { reason: reason.to_owned(), message };
         let at = match self.which.unwrap_or(Which::Index(0)) {
             Which::Index(at) => LogIndex::new(at),
             Which::Request(v1::RequestName { author, idempotency_key }) => {
@@ -128,7 +127,7 @@ impl FromArchive for v1::GetTransactionRequest {
                 let id = request_id(author, &idempotency_key)
                     .map_err(|error| Error::invalid("request", error.to_string()))?;
                 let unknown = || {
-                    not_found(
+                    Error::not_found(
                         "unknown_request",
                         format!("the archive has no such request of the author {author}"),
                     )
@@ -139,7 +138,7 @@ impl FromArchive for v1::GetTransactionRequest {
         let entry = index.unproven_entry(at)?;
         if entry.operations.is_empty() {
             let message = format!("the leaf at log index {at} is that of a checkpoint, not of a transaction");
-            return Err(not_found("not_a_transaction", message));
+            return Err(Error::not_found("not_a_transaction", message));
         }
         let contents = entry.contents.into_iter().filter(|_| self.contents).chain(std::iter::repeat(None));
         let operations = entry.operations.into_iter().zip(contents).zip(0..);

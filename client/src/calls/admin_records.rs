@@ -63,7 +63,7 @@ fn node_writes(records: &SystemRecords, planned: Result<Vec<NodeRecord>, ChangeE
 fn refused(error: ChangeError) -> Error {
     let message = error.to_string();
     let reason = match error {
-        ChangeError::UnknownNode(_) => return Error::NotFound { reason: "unknown_node".to_owned(), message },
+        ChangeError::UnknownNode(_) => return Error::not_found("unknown_node", message),
         ChangeError::Removed { .. } => "node_removed",
         ChangeError::Leaving(_) | ChangeError::NoReplacement { .. } => "node_state",
         ChangeError::Epoch { .. } => "epoch_changed",

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::future::join_all;
 use quorate_base::time::clock::{self, Deadline};
 use quorate_core::name::LedgerName;
@@ -21,6 +22,7 @@ use crate::error::{Distrust, Error, Outcome};
 use crate::options::ReadOptions;
 use crate::random;
 use crate::transport::{HealthCheck, Replica, Rpc as _};
+use crate::values::Entry;
 
 pub use quorate_proto::v1::{
     ErasureStatus, LedgerStatus, Member, RefusedPeer, SnapshotTransfer, StatusResponse as Status,
@@ -105,30 +107,27 @@ impl Client {
         }
         let size_of =
             |name: &str| claimed.iter().find(|ledger| ledger.name == name).and_then(|ledger| ledger.size);
-        let system = self.ledger(LedgerName::SYSTEM);
-        let query = Query::Prefix(registry::PREFIX.to_vec());
-        let entries = system.scan(query, ReadOptions::new()).page_size(MAX_PAGE).all().await?;
-        let mut freezes = self.freezes(answered.replica.endpoint()).await?;
+        let endpoint = answered.replica.endpoint();
+        let entries = self.records_under(registry::PREFIX).await?;
+        let mut freezes = BTreeMap::new();
+        for value in self.records_under(FROZEN_PREFIX).await?.into_iter().filter_map(|entry| entry.value) {
+            let record: FreezeRecord = decode(value.value, endpoint)?;
+            let frozen = record.is_frozen();
+            freezes.insert(record.ledger, Freeze { frozen, reason: record.reason, revision: value.revision });
+        }
         // Only a frozen ledger can be dropped, so most clusters need no further call.
         let mut dropped = BTreeMap::new();
         let mut expired = BTreeSet::new();
         if !freezes.is_empty() {
-            let records = system
-                .scan(Query::Prefix(DROPPED_PREFIX.to_vec()), ReadOptions::new())
-                .page_size(MAX_PAGE)
-                .all()
-                .await?;
-            for record in records.into_iter().filter_map(|entry| entry.value) {
+            for record in
+                self.records_under(DROPPED_PREFIX).await?.into_iter().filter_map(|entry| entry.value)
+            {
                 let ledger = dropped::parse(&record.value)?;
                 dropped.insert(ledger.name().to_string(), ledger.location().to_owned());
             }
         }
         if !dropped.is_empty() {
-            let records = system
-                .scan(Query::Prefix(EXPIRED_PREFIX.to_vec()), ReadOptions::new())
-                .page_size(MAX_PAGE)
-                .all()
-                .await?;
+            let records = self.records_under(EXPIRED_PREFIX).await?;
             expired.extend(records.into_iter().map(|entry| entry.key.slice(EXPIRED_PREFIX.len()..)));
         }
         // Like `_system`, the audit trail is the cluster's own.
@@ -137,11 +136,7 @@ impl Client {
             entries.into_iter().filter(|entry| entry.key != audit).filter_map(|entry| entry.value);
         documents
             .map(|document| {
-                let record: LedgerRecord = prost::Message::decode(document.value).map_err(|_| {
-                    let what =
-                        Distrust::Registry { ledger: String::new(), what: "a document cannot be decoded" };
-                    Error::untrusted(answered.replica.endpoint(), what)
-                })?;
+                let record: LedgerRecord = decode(document.value, endpoint)?;
                 let (size, freeze) = (size_of(&record.name), freezes.remove(&record.name));
                 Ok(LedgerInfo {
                     archive: dropped.remove(&record.name),
@@ -152,24 +147,10 @@ impl Client {
             .collect()
     }
 
-    /// Reads the documents under `frozen/` in `_system`, by ledger. They are proven complete.
-    async fn freezes(&self, endpoint: &Arc<str>) -> Result<BTreeMap<String, Freeze>, Error> {
-        let query = Query::Prefix(FROZEN_PREFIX.to_vec());
-        let entries =
-            self.ledger(LedgerName::SYSTEM).scan(query, ReadOptions::new()).page_size(MAX_PAGE).all().await?;
-        let documents = entries.into_iter().filter_map(|entry| entry.value);
-        documents
-            .map(|document| {
-                let revision = document.revision;
-                let record: FreezeRecord = prost::Message::decode(document.value).map_err(|_| {
-                    let what =
-                        Distrust::Registry { ledger: String::new(), what: "a document cannot be decoded" };
-                    Error::untrusted(endpoint, what)
-                })?;
-                let frozen = record.is_frozen();
-                Ok((record.ledger, Freeze { frozen, reason: record.reason, revision }))
-            })
-            .collect()
+    /// Reads the records under a prefix in `_system`. They are proven complete.
+    async fn records_under(&self, prefix: &[u8]) -> Result<Vec<Entry>, Error> {
+        let query = Query::Prefix(prefix.to_vec());
+        self.ledger(LedgerName::SYSTEM).scan(query, ReadOptions::new()).page_size(MAX_PAGE).all().await
     }
 
     /// Asks each replica for its status, and returns the answers by endpoint. They are not proven: use them for people
@@ -221,6 +202,12 @@ impl Client {
         let system = self.cluster().ledger(&LedgerName::system());
         self.policy().log(system.as_ref()).is_some()
     }
+}
+
+fn decode<M: prost::Message + Default>(record: Bytes, endpoint: &Arc<str>) -> Result<M, Error> {
+    let what = "a document cannot be decoded";
+    M::decode(record)
+        .map_err(|_| Error::untrusted(endpoint, Distrust::Registry { ledger: String::new(), what }))
 }
 
 impl LedgerInfo {

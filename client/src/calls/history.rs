@@ -1,10 +1,9 @@
 //! Reading the history of a key, page by page.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _, try_unfold};
+use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _, iter, try_unfold};
 use quorate_core::answer::Direction;
 use quorate_core::policy::CertifiedCheckpoint;
 use quorate_core::position::TreeSize;
@@ -118,18 +117,11 @@ impl History {
 
     /// Returns the writes as a stream. It ends after the first error.
     pub fn stream(self) -> BoxStream<'static, Result<HistoryEntry, Error>> {
-        let pages = try_unfold((self, VecDeque::new()), |(mut history, mut ready)| async move {
-            loop {
-                if let Some(entry) = ready.pop_front() {
-                    return Ok(Some((entry, (history, ready))));
-                }
-                match history.next_page().await? {
-                    Some(page) => ready.extend(page.entries),
-                    None => return Ok(None),
-                }
-            }
+        let pages = try_unfold(self, |mut history| async move {
+            let page = history.next_page().await?;
+            Ok::<_, Error>(page.map(|page| (iter(page.entries).map(Ok::<_, Error>), history)))
         });
-        pages.boxed()
+        pages.try_flatten().boxed()
     }
 
     /// Reads all writes.

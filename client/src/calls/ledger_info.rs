@@ -11,9 +11,6 @@ impl Client {
     /// [`Error::NotFound`] with the reason `unknown_ledger` if there is none.
     pub async fn ledger_info(&self, name: &str) -> Result<LedgerInfo, Error> {
         let found = self.list_ledgers().await?.into_iter().find(|ledger| ledger.name == name);
-        found.ok_or_else(|| Error::NotFound {
-            reason: "unknown_ledger".to_owned(),
-            message: format!("the cluster has no ledger {name}"),
-        })
+        found.ok_or_else(|| Error::not_found("unknown_ledger", format!("the cluster has no ledger {name}")))
     }
 }

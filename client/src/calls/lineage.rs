@@ -5,10 +5,8 @@
 use std::sync::Arc;
 
 use quorate_core::checkpoint::Checkpoint;
-use quorate_core::hash::Hash;
 use quorate_core::name::{LedgerName, Origin};
 use quorate_core::policy::CertifiedCheckpoint;
-use quorate_core::position::TreeSize;
 use quorate_core::proof::consistency;
 use quorate_core::state_tree::Query;
 use quorate_core::system::lineage::LINEAGE_PREFIX;
@@ -61,8 +59,6 @@ impl Ledger {
     /// `lost` if it does so from a smaller size; [`Error::Untrusted`] if it claims to, but its history begins
     /// differently.
     pub async fn continues(&self, old: &Checkpoint) -> Result<Continuation, Error> {
-        let not_found =
-            |reason: &str, message: String| Error::NotFound { reason: reason.to_owned(), message };
         let origin =
             Origin::parse(&old.origin).map_err(|error| Error::invalid("old.origin", error.to_string()))?;
         let state = self.state().await?;
@@ -71,7 +67,7 @@ impl Ledger {
         let is_it = |document: &Lineage| document.previous == origin.cluster().as_str();
         let lineage = documents.into_iter().find(is_it).ok_or_else(|| {
             let message = format!("{cluster} does not continue the history of {}", origin.cluster());
-            not_found("not_continued", message)
+            Error::not_found("not_continued", message)
         })?;
         let continued = lineage.ledgers.iter().find(|ledger| ledger.name == origin.ledger().as_str());
         let kept = continued.map_or(0, |ledger| ledger.size);
@@ -83,7 +79,7 @@ impl Ledger {
                 origin.ledger(),
                 old.size
             );
-            return Err(not_found("lost", message));
+            return Err(Error::not_found("lost", message));
         }
         let (session, accepted) =
             self.single_ledger().accepted_checkpoint(CheckpointOptions::latest()).await?;
@@ -94,13 +90,9 @@ impl Ledger {
         } else {
             session.state.prove(old.size, size).await?
         };
-        verify((old.size, &old.root), (size, &root), &path)
+        consistency::verify(old.size, &old.root, size, &root, &path)
             .map_err(|what| Error::untrusted(&endpoint, what))?;
         session.finish(&accepted).await?;
         Ok(Continuation { lineage, checkpoint: certified })
     }
-}
-
-fn verify(old: (TreeSize, &Hash), new: (TreeSize, &Hash), path: &[Hash]) -> Result<(), Distrust> {
-    Ok(consistency::verify(old.0, old.1, new.0, new.1, path)?)
 }

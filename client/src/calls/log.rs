@@ -109,7 +109,7 @@ impl<T> LogReader<T> {
             let message = format!(
                 "the log has {size} leaves, from index 0; it cannot be read from {from} to below {to}"
             );
-            return Err(Error::NotFound { reason: "out_of_range".to_owned(), message });
+            return Err(Error::not_found("out_of_range", message));
         }
         let check = match from == LogIndex::default() || from == to {
             true => LeafCheck::from_start(certified),

@@ -95,11 +95,8 @@ impl Admin {
     /// # Errors
     /// [`Error::Rejected`] says why this is not possible.
     pub async fn promote(&self, node: NodeId, expected_epoch: u64) -> Result<u64, Error> {
-        Ok(self
-            .0
-            .administer(v1::PromoteRequest { node_id: node.get(), expected_epoch }, admin_records::promote)
-            .await?
-            .epoch)
+        let request = v1::PromoteRequest { node_id: node.get(), expected_epoch };
+        Ok(self.0.administer(request, admin_records::promote).await?.epoch)
     }
 
     /// Makes the joining node `new` a member and removes `old`, in one step. See [`Admin::promote`] for the epoch.
@@ -117,11 +114,8 @@ impl Admin {
     /// [`Error::Rejected`] says why this is not possible; the reason is `nodes_too_old` while a node runs a release that could
     /// not read it.
     pub async fn move_nodes(&self, nodes: Vec<MovedNode>, expected_epoch: u64) -> Result<u64, Error> {
-        Ok(self
-            .0
-            .administer(v1::MoveNodesRequest { nodes, expected_epoch }, admin_records::move_nodes)
-            .await?
-            .epoch)
+        let request = v1::MoveNodesRequest { nodes, expected_epoch };
+        Ok(self.0.administer(request, admin_records::move_nodes).await?.epoch)
     }
 
     /// Drains a node, so that it serves no new clients, or ends that. The request goes to the node itself. Returns
@@ -131,10 +125,8 @@ impl Admin {
     /// [`Error`].
     pub async fn drain(&self, node: NodeId, drain: bool) -> Result<bool, Error> {
         let shared = &self.0.shared;
-        let unknown = || Error::NotFound {
-            reason: "unknown_node".to_owned(),
-            message: format!("no known replica says that it is node {node}"),
-        };
+        let unknown =
+            || Error::not_found("unknown_node", format!("no known replica says that it is node {node}"));
         let position = shared.replicas.locate(node).await.ok_or_else(unknown)?;
         let replica = shared.replicas.at(position).ok_or_else(unknown)?;
         let request = v1::DrainRequest { node_id: node.get(), drain };
@@ -152,12 +144,8 @@ impl Admin {
     /// [`Error::Rejected`] with the reason `freeze_changed` if the ledger was frozen or thawed since.
     pub async fn freeze(&self, ledger: &str, reason: &str, expected: Option<u64>) -> Result<Frozen, Error> {
         let (ledger, reason) = (ledger.to_owned(), reason.to_owned());
-        self.0
-            .administer(
-                v1::FreezeRequest { ledger, reason, expected_revision: expected },
-                admin_records::freeze,
-            )
-            .await
+        let request = v1::FreezeRequest { ledger, reason, expected_revision: expected };
+        self.0.administer(request, admin_records::freeze).await
     }
 
     /// Thaws a ledger: it accepts writes again. See [`Admin::freeze`] for `expected`.
@@ -166,9 +154,8 @@ impl Admin {
     /// As [`Admin::freeze`].
     pub async fn thaw(&self, ledger: &str, reason: &str, expected: Option<u64>) -> Result<Frozen, Error> {
         let (ledger, reason) = (ledger.to_owned(), reason.to_owned());
-        self.0
-            .administer(v1::ThawRequest { ledger, reason, expected_revision: expected }, admin_records::thaw)
-            .await
+        let request = v1::ThawRequest { ledger, reason, expected_revision: expected };
+        self.0.administer(request, admin_records::thaw).await
     }
 
     /// Drops a frozen ledger for good, if it has the size and the root of `archived`. Returns the recorded location, which is

@@ -30,13 +30,13 @@ impl AtSize {
     fn certified(self) -> Result<(Session, Accepted), Error> {
         match self {
             Self::Certified(certified) => Ok(*certified),
-            Self::OfFormerMembers(Checkpoint { size, .. }) => Err(Error::NotFound {
-                reason: "former_members".to_owned(),
-                message: format!(
+            Self::OfFormerMembers(Checkpoint { size, .. }) => Err(Error::not_found(
+                "former_members",
+                format!(
                     "too few of the nodes that signed the checkpoint of size {size} are still members; use the \
                      latest checkpoint, which is proven to continue it"
                 ),
-            }),
+            )),
         }
     }
 
@@ -100,7 +100,7 @@ impl Ledger {
         let tree = accepted.checkpoint.certified.checkpoint();
         if !tree.size.contains(index) {
             let message = format!("there is no leaf {index} in the ledger of size {}", tree.size);
-            return Err(Error::NotFound { reason: "out_of_range".to_owned(), message });
+            return Err(Error::not_found("out_of_range", message));
         }
         let (replica, leaf) = session.leaf(index, tree.size).await?;
         let hash = leaf_hash(&leaf.proof.leaf);

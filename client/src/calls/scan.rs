@@ -1,12 +1,11 @@
 //! Listing keys, page by page.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _, try_unfold};
+use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _, iter, try_unfold};
 use quorate_base::time::clock::Deadline;
 use quorate_core::answer::{Direction, KeyRange, TrailErasures};
 use quorate_core::policy::CertifiedCheckpoint;
@@ -186,18 +185,11 @@ impl Scan {
 
     /// Returns the keys as a stream. It ends after the first error.
     pub fn stream(self) -> BoxStream<'static, Result<Entry, Error>> {
-        let pages = try_unfold((self, VecDeque::new()), |(mut scan, mut ready)| async move {
-            loop {
-                if let Some(entry) = ready.pop_front() {
-                    return Ok(Some((entry, (scan, ready))));
-                }
-                match scan.next_page().await? {
-                    Some(page) => ready.extend(page.entries),
-                    None => return Ok(None),
-                }
-            }
+        let pages = try_unfold(self, |mut scan| async move {
+            let page = scan.next_page().await?;
+            Ok::<_, Error>(page.map(|page| (iter(page.entries).map(Ok::<_, Error>), scan)))
         });
-        pages.boxed()
+        pages.try_flatten().boxed()
     }
 
     /// Reads all keys.

@@ -28,9 +28,11 @@ impl Ledger {
     /// [`Error::NotFound`] with the reason `before_first_commit` if the ledger was created after that time.
     pub async fn index_at(&self, time: Micros) -> Result<LogIndex, Error> {
         let after = self.first_index_since(time.next().unwrap_or(time)).await?;
-        after.previous().ok_or_else(|| Error::NotFound {
-            reason: BEFORE_FIRST_COMMIT.to_owned(),
-            message: format!("the ledger {} was created after that time", self.name()),
+        after.previous().ok_or_else(|| {
+            Error::not_found(
+                BEFORE_FIRST_COMMIT,
+                format!("the ledger {} was created after that time", self.name()),
+            )
         })
     }
 
@@ -40,9 +42,11 @@ impl Ledger {
     /// [`Error::NotFound`] with the reason `before_first_commit` if there is none.
     pub async fn transaction_index_at(&self, time: Micros) -> Result<LogIndex, Error> {
         // A block's leaves share one time, so this leaf ends a block. Only a ledger's first block can be empty.
-        self.index_at(time).await?.previous().ok_or_else(|| Error::NotFound {
-            reason: BEFORE_FIRST_COMMIT.to_owned(),
-            message: format!("the ledger {} had no transaction at that time", self.name()),
+        self.index_at(time).await?.previous().ok_or_else(|| {
+            Error::not_found(
+                BEFORE_FIRST_COMMIT,
+                format!("the ledger {} had no transaction at that time", self.name()),
+            )
         })
     }
 
