@@ -5,7 +5,6 @@
 
 use std::{
     collections::BTreeSet,
-    fmt,
     io::{self, BufRead, Read, Write},
     path::Path,
     sync::Arc,
@@ -20,7 +19,8 @@ use age::{
 use crate::error::ArchiveError;
 
 /// The public keys to which files are encrypted. Any one of their identities can decrypt.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Recipients({names:?})")]
 pub struct Recipients {
     /// In their canonical spelling.
     names: BTreeSet<String>,
@@ -28,7 +28,8 @@ pub struct Recipients {
 }
 
 /// The secret keys with which files are decrypted.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, derive_more::Debug)]
+#[debug("Identities(..)")]
 pub struct Identities {
     keys: Vec<Arc<dyn age::Identity + Send + Sync>>,
     /// Their public keys, as in a recipients file.
@@ -163,16 +164,4 @@ pub(crate) fn count_recipients(file: impl BufRead) -> io::Result<usize> {
         }
     }
     Ok(count)
-}
-
-impl fmt::Debug for Recipients {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Recipients").field(&self.names).finish()
-    }
-}
-
-impl fmt::Debug for Identities {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Identities").finish_non_exhaustive()
-    }
 }

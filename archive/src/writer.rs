@@ -7,7 +7,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fmt, mem,
+    mem,
     path::Path,
     sync::Arc,
 };
@@ -34,6 +34,8 @@ use crate::{
 pub(crate) mod ledger;
 
 /// An archive that is being written. Dropping it before [`Writer::publish`] leaves the archive as it was.
+#[derive(derive_more::Debug)]
+#[debug("Writer {{ storage: {storage:?}, added: {added}, .. }}")]
 pub struct Writer {
     storage: Arc<dyn Storage>,
     cluster: ClusterOrigin,
@@ -64,15 +66,6 @@ pub struct Writer {
     merged: Vec<String>,
     // Released when the writer is dropped.
     _lock: Box<dyn Send + Sync>,
-}
-
-impl fmt::Debug for Writer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Writer")
-            .field("storage", &self.storage)
-            .field("added", &self.added)
-            .finish_non_exhaustive()
-    }
 }
 
 /// What a run changed.

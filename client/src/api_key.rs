@@ -4,7 +4,6 @@
 //! each connection that it has the secret, with a certificate that it makes of the key itself. The proof is of no use for
 //! another connection or another replica, so a replica that lies learns nothing that opens another one.
 
-use std::fmt;
 use std::str::FromStr;
 
 use quorate_core::authorship::AuthorKey;
@@ -29,10 +28,12 @@ const PKCS8_HEAD: [u8; 16] = [0x30, 46, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70
 /// A secret by which a cluster knows who is calling. Pass it to [`ClientBuilder::api_key`](crate::ClientBuilder::api_key).
 ///
 /// Its text is `quorate_key_` and 72 hex digits: the secret, and a checksum by which a mistyped key is told from one that
-/// the cluster does not know. Neither [`Debug`](fmt::Debug) nor an error ever shows it.
+/// the cluster does not know. Neither [`Debug`](std::fmt::Debug) nor an error ever shows it.
 ///
 /// The text of a *signing key* goes on with `_signs_as_` and a name. A client with such a key signs each of its transactions.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+// Leaves the secret out.
+#[debug("ApiKey(..)")]
 pub struct ApiKey {
     seed: Zeroizing<[u8; SEED_LEN]>,
     signs_as: Option<String>,
@@ -149,13 +150,6 @@ impl FromStr for ApiKey {
             return Err(ApiKeyError::Checksum);
         }
         Ok(key)
-    }
-}
-
-/// Leaves the secret out.
-impl fmt::Debug for ApiKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("ApiKey").finish_non_exhaustive()
     }
 }
 

@@ -1,6 +1,5 @@
 //! Setting up a client.
 
-use std::fmt;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -50,8 +49,10 @@ fn reload_from<T: 'static, const N: usize>(
 /// Builds a [`Client`]. Made by [`Client::builder`].
 ///
 /// [Endpoints](ClientBuilder::endpoints) and a [policy](ClientBuilder::policy) are required. The rest has defaults.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, derive_more::Debug)]
 #[must_use]
+// Leaves out keys and certificates.
+#[debug("ClientBuilder {{ endpoints: {endpoints:?}, timeout: {:?}, trust: {trust:?}, .. }}", settings.timeout)]
 pub struct ClientBuilder {
     endpoints: Vec<String>,
     policies: Vec<Policy>,
@@ -68,17 +69,6 @@ pub struct ClientBuilder {
     plaintext: bool,
     accept_weaker_sets: bool,
     settings: Settings,
-}
-
-/// Leaves out keys and certificates.
-impl fmt::Debug for ClientBuilder {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ClientBuilder")
-            .field("endpoints", &self.endpoints)
-            .field("timeout", &self.settings.timeout)
-            .field("trust", &self.trust)
-            .finish_non_exhaustive()
-    }
 }
 
 impl Client {

@@ -3,7 +3,6 @@
 //! The two are reloaded separately, so an unusable CA file does not hold back a new key. An identity is replaced as a whole, so
 //! the key that signs a request can always be the one that sends it.
 
-use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -40,7 +39,8 @@ pub(crate) type LoadError = Box<dyn std::error::Error>;
 type Warn = dyn Fn(&str) + Send + Sync;
 
 /// Where the client reports problems that no call returns.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, derive_more::Debug)]
+#[debug("Warnings")]
 pub(crate) struct Warnings {
     warn: Option<Arc<Warn>>,
     /// Shared by the clients of one builder and its clones, so that they do not repeat each other.
@@ -69,12 +69,6 @@ impl Warnings {
     /// Reports that the files of `what` are unusable.
     pub(crate) fn keeping(&self, what: &'static str) -> impl FnOnce(&str) {
         move |problem| self.send(&format!("the previous {what} stays in use: {problem}"))
-    }
-}
-
-impl fmt::Debug for Warnings {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Warnings")
     }
 }
 

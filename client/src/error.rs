@@ -1,6 +1,5 @@
 //! Everything that can go wrong, grouped by what a caller can do about it.
 
-use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -122,21 +121,14 @@ pub enum Error {
 /// Whether a request that was not answered may have been executed.
 ///
 /// Reads change nothing, so their outcome is always [`Outcome::NotDone`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub enum Outcome {
     /// It may have been executed, or may still be. It is safe to repeat it with the same idempotency key.
+    #[display("the outcome is unknown: repeat the request with the same idempotency key")]
     Unknown,
     /// It was not executed, and will not be.
+    #[display("nothing was done")]
     NotDone,
-}
-
-impl fmt::Display for Outcome {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Unknown => "the outcome is unknown: repeat the request with the same idempotency key",
-            Self::NotDone => "nothing was done",
-        })
-    }
 }
 
 /// Why a connection to a replica failed, as far as certificates can be the cause.

@@ -1,6 +1,5 @@
 //! Building a transaction.
 
-use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -29,8 +28,10 @@ const MARK_ATTRIBUTES: [(Mark, &str); 2] = [(Mark::Approval, "\0approval"), (Mar
 ///
 /// It can write each key once. If it has no idempotency key, the client generates one when it is committed. Set your
 /// own to be able to repeat the request from another process.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, derive_more::Debug)]
 #[must_use]
+// Shows only the number of writes: values do not belong in log files.
+#[debug("Transaction {{ writes: {}, .. }}", writes.len())]
 pub struct Transaction {
     pub(crate) writes: Vec<Write>,
     pub(crate) preconditions: Vec<Precondition>,
@@ -240,13 +241,6 @@ impl Transaction {
 
     pub(crate) fn preconditions_to_wire(&self) -> Vec<v1::Precondition> {
         self.preconditions.iter().cloned().map(Into::into).collect()
-    }
-}
-
-/// Shows only the number of writes: values do not belong in log files.
-impl fmt::Debug for Transaction {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Transaction").field("writes", &self.writes.len()).finish_non_exhaustive()
     }
 }
 

@@ -14,8 +14,6 @@
 //!                ‖ previous block_hash (32) ‖ H(body))
 //! ```
 
-use std::fmt;
-
 use ed25519_dalek::{Signer as _, SigningKey, VerifyingKey};
 
 use crate::hash::{Hash, sha256};
@@ -70,7 +68,8 @@ impl BlockHeader {
 }
 
 /// The secret key with which a node signs the blocks it proposes. Wiped when dropped, never printed.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("BlockKey(secret of {})", self.public())]
 pub struct BlockKey {
     secret: SigningKey,
 }
@@ -106,14 +105,10 @@ impl BlockKey {
     }
 }
 
-impl fmt::Debug for BlockKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "BlockKey(secret of {})", self.public())
-    }
-}
-
 /// The public key of a proposer. Prints as 64 lowercase hex digits.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, derive_more::Debug, derive_more::Display)]
+#[debug("{self}")]
+#[display("{}", hex::encode(self.as_bytes()))]
 pub struct BlockPublicKey(VerifyingKey);
 
 impl BlockPublicKey {
@@ -142,18 +137,6 @@ impl TryFrom<&[u8]> for BlockPublicKey {
     fn try_from(bytes: &[u8]) -> Result<Self, KeyError> {
         let bytes = <&[u8; 32]>::try_from(bytes).map_err(|_| KeyError::Length { got: bytes.len() })?;
         Self::from_bytes(bytes)
-    }
-}
-
-impl fmt::Display for BlockPublicKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.as_bytes().iter().try_for_each(|byte| write!(f, "{byte:02x}"))
-    }
-}
-
-impl fmt::Debug for BlockPublicKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
     }
 }
 

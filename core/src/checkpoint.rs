@@ -7,7 +7,6 @@
 //! A `Checkpoint` is only a claim. [`crate::note`] says who signed it, and [`crate::policy`] whether that is
 //! enough.
 
-use std::fmt;
 use std::str::FromStr;
 
 use crate::hash::{Hash, ParseHashError};
@@ -16,7 +15,8 @@ use crate::position::TreeSize;
 use crate::text::parse_decimal;
 
 /// Origin, size and root of a log.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, derive_more::Display)]
+#[display("{origin} at size {size} with root {}", root.to_base64())]
 pub struct Checkpoint {
     /// Which log: for a ledger of this project, the text of a [`crate::name::Origin`].
     pub origin: String,
@@ -63,12 +63,6 @@ impl Checkpoint {
             size: TreeSize::new(size),
             root: Hash::from_base64(root).map_err(CheckpointError::Root)?,
         })
-    }
-}
-
-impl fmt::Display for Checkpoint {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} at size {} with root {}", self.origin, self.size, self.root.to_base64())
     }
 }
 

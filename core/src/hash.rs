@@ -45,7 +45,8 @@ pub const WRITE_PREFIX: u8 = 0x07;
 pub const PRECONDITIONS_PREFIX: u8 = 0x08;
 
 /// A SHA-256 value, 32 bytes. Ordered as bytes; printed as 64 lowercase hex digits.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Debug, derive_more::From)]
+#[debug("{self}")]
 pub struct Hash([u8; 32]);
 
 impl Hash {
@@ -111,12 +112,6 @@ impl TryFrom<&[u8]> for Hash {
     }
 }
 
-impl From<[u8; 32]> for Hash {
-    fn from(bytes: [u8; 32]) -> Self {
-        Self(bytes)
-    }
-}
-
 impl From<Hash> for [u8; 32] {
     fn from(hash: Hash) -> Self {
         hash.0
@@ -135,12 +130,6 @@ impl fmt::Display for Hash {
         let mut digits = [0; 2 * Self::LEN];
         hex::encode_to_slice(self.0, &mut digits).map_err(|_| fmt::Error)?;
         f.write_str(str::from_utf8(&digits).map_err(|_| fmt::Error)?)
-    }
-}
-
-impl fmt::Debug for Hash {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
     }
 }
 

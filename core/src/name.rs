@@ -25,7 +25,9 @@ use crate::position::NodeId;
 const NODE: &str = "node";
 
 /// Identity of a cluster: 16 random bytes, printed as 32 lowercase hex digits.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Debug, derive_more::Display)]
+#[debug("{self}")]
+#[display("{}", hex::encode(_0))]
 pub struct ClusterId([u8; 16]);
 
 impl ClusterId {
@@ -58,18 +60,6 @@ impl ClusterId {
     #[must_use]
     pub fn short(&self) -> String {
         self.to_string().chars().take(ClusterOrigin::ID_DIGITS).collect()
-    }
-}
-
-impl fmt::Display for ClusterId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
-    }
-}
-
-impl fmt::Debug for ClusterId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
     }
 }
 

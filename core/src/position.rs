@@ -7,13 +7,11 @@
 //!
 //! "No position" is `None`. The formats write it as `0xFFFF_FFFF_FFFF_FFFF`; only their codecs know that.
 
-use std::fmt;
-
 /// What all of these types can do.
 macro_rules! position {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, derive_more::Display, derive_more::Into)]
         pub struct $name(u64);
 
         impl $name {
@@ -78,17 +76,7 @@ macro_rules! position {
             }
         }
 
-        impl fmt::Display for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                fmt::Display::fmt(&self.0, f)
-            }
-        }
 
-        impl From<$name> for u64 {
-            fn from(position: $name) -> Self {
-                position.0
-            }
-        }
     };
 }
 

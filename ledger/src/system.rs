@@ -143,17 +143,12 @@ pub(crate) struct SystemRules<'a> {
 }
 
 /// Why a request to `_system` is not committed.
-#[derive(Debug)]
+#[derive(Debug, derive_more::From)]
 pub(crate) enum NotCommitted {
+    #[from]
     Rejected(Rejection),
     /// This version does not know a document that it writes, so the node stops. The text says which, and what is new about it.
     Newer(String),
-}
-
-impl From<Rejection> for NotCommitted {
-    fn from(rejection: Rejection) -> Self {
-        Self::Rejected(rejection)
-    }
 }
 
 /// A write of the request, as far as documents need it.

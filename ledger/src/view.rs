@@ -14,18 +14,12 @@ use quorate_core::{
 use crate::{access::Access, features::Features, registry::Registry};
 
 /// The number of a ledger, the same in every replica's store: they are numbered in the order of birth.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
 pub struct LedgerId(pub u32);
 
 impl LedgerId {
     /// The ledger `_system`, which every cluster begins with.
     pub const SYSTEM: Self = Self(0);
-}
-
-impl std::fmt::Display for LedgerId {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        std::fmt::Display::fmt(&self.0, f)
-    }
 }
 
 /// The replicated state of the cluster as a whole.

@@ -30,7 +30,8 @@ pub struct Rates {
 }
 
 /// Reports how many bytes clients have written so far.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Load({})", self.written())]
 pub struct Load(Arc<dyn Fn() -> u64 + Send + Sync>);
 
 impl Load {
@@ -48,12 +49,6 @@ impl Load {
     #[must_use]
     pub fn none() -> Self {
         Self::new(|| 0)
-    }
-}
-
-impl std::fmt::Debug for Load {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Load").field(&self.written()).finish()
     }
 }
 

@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     env,
     ffi::OsString,
-    fmt, fs,
+    fs,
     io::{BufWriter, Read as _, Seek as _, Write},
     path::PathBuf,
     sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
@@ -39,19 +39,14 @@ impl Diagnose for BucketError {
 }
 
 /// All objects of a bucket with a common prefix. Clones share the connection and the lock.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Bucket({:?})", objects.path(""))]
 pub struct Bucket {
     objects: Objects,
     /// While there is one, it fences every change.
     lease: Arc<Mutex<Option<Arc<Lease>>>>,
     lease_seconds: u64,
     notice: Arc<dyn Fn(&str) + Send + Sync>,
-}
-
-impl fmt::Debug for Bucket {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Bucket").field(&self.objects.path("")).finish()
-    }
 }
 
 impl Bucket {

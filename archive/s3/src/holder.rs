@@ -1,12 +1,13 @@
 //! Which process holds the lock of an archive, and whether it still runs.
 
 use std::{
-    fmt, fs, process,
+    fs, process,
     sync::atomic::{AtomicU64, Ordering},
 };
 
 /// A process, described so that another one on the same machine can tell whether it still runs.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+#[display("process {process} on {host}")]
 pub(crate) struct Holder {
     host: String,
     /// Changes with every boot.
@@ -63,12 +64,6 @@ impl Holder {
         // A host name alone proves nothing: a Pod keeps its name on another machine.
         let is_visible = (&self.host, &self.boot, &self.space) == (&here.host, &here.boot, &here.space);
         is_visible && !self.boot.is_empty() && started(self.process).as_ref() != Some(&self.started)
-    }
-}
-
-impl fmt::Display for Holder {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "process {} on {}", self.process, self.host)
     }
 }
 

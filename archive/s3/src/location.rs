@@ -1,16 +1,18 @@
 //! The location of an archive, as users write it.
 
-use std::{fmt, path::PathBuf, str::FromStr, sync::Arc};
+use std::{path::PathBuf, str::FromStr, sync::Arc};
 
 use quorate_archive::{Folder, Storage};
 
 use crate::bucket::{Bucket, BucketError};
 
 /// A directory, or `s3://BUCKET/PREFIX`.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub enum Location {
+    #[display("{}", _0.display())]
     Directory(PathBuf),
     /// A part of a bucket.
+    #[display("s3://{bucket}/{prefix}")]
     S3 {
         bucket: String,
         /// The common beginning of all object names, without the slash after it.
@@ -65,15 +67,6 @@ impl FromStr for Location {
             );
         }
         Ok(Self::S3 { bucket: bucket.to_owned(), prefix: prefix.to_owned() })
-    }
-}
-
-impl fmt::Display for Location {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Directory(dir) => write!(f, "{}", dir.display()),
-            Self::S3 { bucket, prefix } => write!(f, "s3://{bucket}/{prefix}"),
-        }
     }
 }
 

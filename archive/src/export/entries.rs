@@ -4,7 +4,6 @@
 //! kept in a temporary file.
 
 use std::{
-    fmt,
     fs::File,
     io::{self, BufReader, Read, Seek, SeekFrom, Write as _},
     path::PathBuf,
@@ -25,6 +24,8 @@ use crate::{
 };
 
 /// The entries of one ledger of an export.
+#[derive(derive_more::Debug)]
+#[debug("Entries({path:?})")]
 pub struct Entries {
     storage: Arc<dyn Storage>,
     ledger: LedgerName,
@@ -44,12 +45,6 @@ struct FoundOffsets {
     count: u64,
     /// Where the line after them begins.
     end: u64,
-}
-
-impl fmt::Debug for Entries {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Entries").field(&self.path).finish()
-    }
 }
 
 impl Entries {

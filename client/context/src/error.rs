@@ -1,6 +1,5 @@
 //! Errors in settings, and in the files that they name.
 
-use std::fmt;
 use std::path::PathBuf;
 
 use quorate_client::ApiKeyError;
@@ -119,15 +118,19 @@ fn list_known(names: &[String]) -> String {
 }
 
 /// A directory whose default location follows the XDG Base Directory Specification.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub enum UserDirectory {
     /// Holds the contexts file and stored API keys.
+    #[display("contexts")]
     Contexts,
     /// Holds the last verified checkpoints.
+    #[display("the trust store")]
     Trust,
     /// Holds the cluster of `quorate dev`.
+    #[display("the cluster")]
     DevCluster,
     /// Holds the copies that `quorate sql` queries.
+    #[display("the copy of the ledger")]
     Copies,
 }
 
@@ -139,17 +142,6 @@ impl UserDirectory {
             Self::DevCluster => "XDG_DATA_HOME",
             Self::Copies => "XDG_CACHE_HOME",
         }
-    }
-}
-
-impl fmt::Display for UserDirectory {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Contexts => "contexts",
-            Self::Trust => "the trust store",
-            Self::DevCluster => "the cluster",
-            Self::Copies => "the copy of the ledger",
-        })
     }
 }
 

@@ -23,6 +23,8 @@ use crate::credentials::Warnings;
 use crate::error::{Distrust, Error, OrUntrusted as _};
 use crate::transport::Replica;
 
+#[derive(derive_more::Debug)]
+#[debug("Index({:?})", replica.endpoint())]
 pub(crate) struct Index {
     pub(crate) ledger: Arc<DroppedLedger>,
     /// Names the archive in errors.
@@ -36,12 +38,6 @@ enum Source {
     Stored(Tables),
     Built(Tables),
     Missing,
-}
-
-impl std::fmt::Debug for Index {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Index").field(self.replica.endpoint()).finish()
-    }
 }
 
 impl Index {

@@ -1,7 +1,6 @@
 //! The ledgers that a client has proven to be dropped, and their open archives.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use quorate_core::name::LedgerName;
@@ -17,6 +16,8 @@ use crate::error::Error;
 const KEPT_OPEN: usize = 4;
 
 /// A drop is final, so nothing here ever becomes stale.
+#[derive(derive_more::Debug)]
+#[debug("Archives {{ source: {source:?}, .. }}")]
 pub(crate) struct Archives {
     source: Option<Arc<dyn ArchiveSource>>,
     pub(crate) offline: Option<Offline>,
@@ -39,12 +40,6 @@ pub(crate) struct Known {
     pub(crate) ledger: Arc<DroppedLedger>,
     /// Locked while the archive is opened.
     index: tokio::sync::Mutex<Weak<Index>>,
-}
-
-impl fmt::Debug for Archives {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Archives").field("source", &self.source).finish_non_exhaustive()
-    }
 }
 
 impl Archives {

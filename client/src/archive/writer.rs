@@ -1,7 +1,6 @@
 //! Writes the index of an archived ledger, in one pass over its log and in bounded memory.
 
 use std::cell::RefCell;
-use std::fmt;
 use std::io::{self, Write};
 
 use quorate_core::entry::{OpKind, Operation};
@@ -22,16 +21,12 @@ const WRITE: u8 = 0;
 const ERASURE: u8 = 1;
 
 /// Writes what [`ArchivedLog::index`](super::ArchivedLog::index) opens. The index holds keys, but no values.
+#[derive(derive_more::Debug)]
+#[debug("ArchiveIndexWriter {{ size: {:?}, .. }}", log.size())]
 pub struct ArchiveIndexWriter<W> {
     pages: PageWriter<W>,
     log: Frontier,
     sorter: Sorter,
-}
-
-impl<W> fmt::Debug for ArchiveIndexWriter<W> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ArchiveIndexWriter").field("size", &self.log.size()).finish_non_exhaustive()
-    }
 }
 
 impl<W: Write> ArchiveIndexWriter<W> {

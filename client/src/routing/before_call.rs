@@ -1,13 +1,13 @@
 //! The application's chance to hold back a call, for example until it has renewed its login.
 
-use std::fmt;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use quorate_base::time::clock::Deadline;
 
 /// See [`ClientBuilder::before_call`](crate::ClientBuilder::before_call).
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("BeforeCall")]
 pub(crate) struct BeforeCall(pub(crate) Arc<dyn Fn() -> Option<BoxFuture<'static, ()>> + Send + Sync>);
 
 impl BeforeCall {
@@ -16,11 +16,5 @@ impl BeforeCall {
         if let Some(preparation) = (self.0)() {
             tokio::time::timeout(deadline.remaining().unwrap_or_default() / 2, preparation).await.ok();
         }
-    }
-}
-
-impl fmt::Debug for BeforeCall {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("BeforeCall")
     }
 }

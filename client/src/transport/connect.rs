@@ -5,7 +5,6 @@
 //! handshake: a frozen process accepts TCP connections too, in its kernel.
 
 use std::collections::VecDeque;
-use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -168,7 +167,8 @@ pub(crate) struct Dialling {
 type Connect = dyn Fn(&str, u16) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> + Send + Sync;
 
 /// The user's own way to a host and port.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Connector")]
 pub(crate) struct Connector(Arc<Connect>);
 
 impl Connector {
@@ -180,12 +180,6 @@ impl Connector {
         Self(Arc::new(move |host, port| {
             connect(host, port).map_ok(|stream| Box::new(stream) as Box<dyn Stream>).boxed()
         }))
-    }
-}
-
-impl fmt::Debug for Connector {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Connector")
     }
 }
 

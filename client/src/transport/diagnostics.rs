@@ -12,7 +12,8 @@ use super::failure::Failure;
 type Report = dyn Fn(&str) + Send + Sync;
 
 /// Where diagnostic messages go. By default they are not even formatted.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, derive_more::Debug)]
+#[debug("Diagnostics {{ .. }}")]
 pub(crate) struct Diagnostics(Option<Arc<Report>>);
 
 impl Diagnostics {
@@ -37,12 +38,6 @@ impl Diagnostics {
             started: Stopwatch::start(),
             result: "abandoned without a response".to_owned(),
         }))
-    }
-}
-
-impl fmt::Debug for Diagnostics {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Diagnostics").finish_non_exhaustive()
     }
 }
 

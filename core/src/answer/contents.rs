@@ -1,7 +1,6 @@
 //! What a put wrote: verified by its digest, or erased.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use crate::entry::{OpKind, Operation, Salt, value_digest};
 use crate::hash::Hash;
@@ -10,7 +9,9 @@ use crate::position::LogIndex;
 /// Value, attributes and salt of a put. They are stored beside the log, which holds only their digest.
 ///
 /// They prove nothing until they match a digest in the log ([`Operation::wrote`]).
-#[derive(Clone, PartialEq, Eq, Default)]
+#[derive(Clone, PartialEq, Eq, Default, derive_more::Debug)]
+// Lengths only: values do not belong in a log file.
+#[debug("Contents {{ attributes_len: {}, value_len: {}, .. }}", attributes.len(), value.len())]
 pub struct Contents {
     /// 16 random bytes, so that nobody can guess the contents from the digest.
     pub salt: Salt,
@@ -31,16 +32,6 @@ impl Contents {
     #[must_use]
     pub fn opens(&self, operation: &Operation) -> bool {
         operation.wrote(&self.salt, &self.attributes, &self.value)
-    }
-}
-
-/// Lengths only: values do not belong in a log file.
-impl fmt::Debug for Contents {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Contents")
-            .field("attributes_len", &self.attributes.len())
-            .field("value_len", &self.value.len())
-            .finish_non_exhaustive()
     }
 }
 

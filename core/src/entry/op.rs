@@ -10,13 +10,16 @@ use crate::position::{LogIndex, Micros, Revision};
 const NO_INDEX: u64 = u64::MAX;
 
 /// What an operation does.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, derive_more::Display)]
 pub enum OpKind {
     /// Writes a value. Byte 1.
+    #[display("put")]
     Put,
     /// Writes that there is no value (a tombstone). Byte 2.
+    #[display("delete")]
     Delete,
     /// Destroys the stored value of an earlier write. Not a write itself. Byte 3.
+    #[display("erase")]
     Erase,
 }
 
@@ -48,16 +51,6 @@ impl OpKind {
     #[must_use]
     pub const fn is_write(self) -> bool {
         matches!(self, Self::Put | Self::Delete)
-    }
-}
-
-impl std::fmt::Display for OpKind {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Self::Put => "put",
-            Self::Delete => "delete",
-            Self::Erase => "erase",
-        })
     }
 }
 

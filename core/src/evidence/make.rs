@@ -9,7 +9,8 @@ use crate::note::{NoteSignature, OpenedNote, SignedNote};
 use crate::proof::consistency;
 
 /// Which lie the evidence shows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("{}", self.as_str())]
 pub enum EvidenceKind {
     /// One key signed two roots for one size.
     Fork,
@@ -42,12 +43,6 @@ impl EvidenceKind {
         [Self::Fork, Self::Rewrite, Self::Rollback, Self::Equivocation, Self::Disagreement]
             .into_iter()
             .find(|kind| kind.as_str() == word)
-    }
-}
-
-impl std::fmt::Display for EvidenceKind {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(self.as_str())
     }
 }
 

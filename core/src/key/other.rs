@@ -23,7 +23,8 @@ const LABEL: &[u8; 12] = b"subtree/v1\n\0";
 
 /// A public key of another signature type than those of [`VerifierKey`](super::VerifierKey). Cheap to clone; prints as
 /// its vkey.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+#[debug("{self}")]
 pub struct OtherKey(Arc<Parts>);
 
 #[derive(PartialEq, Eq)]
@@ -134,11 +135,5 @@ impl fmt::Display for OtherKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let material = [&[self.0.kind], self.public_key()].concat();
         write!(f, "{}+{}+{}", self.name(), self.id(), encode_base64(&material))
-    }
-}
-
-impl fmt::Debug for OtherKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
     }
 }

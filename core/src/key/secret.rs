@@ -1,7 +1,5 @@
 //! Secret keys: the log's, which is derived, and a replica's own.
 
-use std::fmt;
-
 use ed25519_dalek::{Signer as _, SigningKey};
 use hkdf::Hkdf;
 use sha2::Sha256;
@@ -17,6 +15,8 @@ use crate::system::possession::NodeStatement;
 const DERIVE_INFO: &str = "quorate log key v1 ";
 
 /// The key of one ledger's log, with which a note is signed in the log's name (type 0x01).
+#[derive(derive_more::Debug)]
+#[debug("LogKey(secret of {verifier})")]
 pub struct LogKey {
     secret: SigningKey,
     verifier: VerifierKey,
@@ -54,6 +54,8 @@ impl LogKey {
 }
 
 /// A replica's own key, with which it cosigns checkpoints (type 0x04).
+#[derive(derive_more::Debug)]
+#[debug("CosignerKey(secret of {verifier})")]
 pub struct CosignerKey {
     secret: SigningKey,
     verifier: VerifierKey,
@@ -95,17 +97,5 @@ impl CosignerKey {
     #[must_use]
     pub fn possess(&self, statement: &NodeStatement) -> [u8; 64] {
         self.secret.sign(&statement.bytes()).to_bytes()
-    }
-}
-
-impl fmt::Debug for LogKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "LogKey(secret of {})", self.verifier)
-    }
-}
-
-impl fmt::Debug for CosignerKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "CosignerKey(secret of {})", self.verifier)
     }
 }

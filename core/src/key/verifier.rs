@@ -42,7 +42,9 @@ impl SignatureType {
 
 /// The short id of a key: `H(name ‖ "\n" ‖ type ‖ public key)[..4]`, printed as 8 lowercase hex digits.
 /// Good for finding a key, not for identifying one.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Debug, derive_more::Display)]
+#[debug("{self}")]
+#[display("{}", hex::encode(_0))]
 pub struct KeyId([u8; 4]);
 
 impl KeyId {
@@ -72,20 +74,9 @@ impl KeyId {
     }
 }
 
-impl fmt::Display for KeyId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
-    }
-}
-
-impl fmt::Debug for KeyId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
-
 /// A public key with its name and type. Cheap to clone; prints as its vkey.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+#[debug("{self}")]
 pub struct VerifierKey(Arc<Parts>);
 
 /// Shared by all clones: the decoded point alone is larger than most types that hold a key.
@@ -187,12 +178,6 @@ impl fmt::Display for VerifierKey {
         let mut material = vec![self.kind().to_byte()];
         material.extend_from_slice(self.public_key());
         write!(f, "{}+{}+{}", self.name(), self.id(), encode_base64(&material))
-    }
-}
-
-impl fmt::Debug for VerifierKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
     }
 }
 

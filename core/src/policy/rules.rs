@@ -1,7 +1,6 @@
 //! A policy as data: logs, witnesses, and the rule over them.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use crate::hash::{Hash, sha256};
 use crate::key::{KeyId, OtherKey, VerifierKey};
@@ -14,7 +13,9 @@ pub(super) const MAX_RULE_BYTES: usize = 1 << 20;
 
 /// A name or URL of a policy file: octets without space, tab and newline. Printing replaces what is not UTF-8;
 /// [`Policy::to_bytes`] does not.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Debug, derive_more::Display)]
+#[debug("{:?}", String::from_utf8_lossy(_0))]
+#[display("{}", String::from_utf8_lossy(_0))]
 pub struct Label(Vec<u8>);
 
 impl Label {
@@ -26,18 +27,6 @@ impl Label {
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
-    }
-}
-
-impl fmt::Display for Label {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&String::from_utf8_lossy(&self.0))
-    }
-}
-
-impl fmt::Debug for Label {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(&String::from_utf8_lossy(&self.0), f)
     }
 }
 

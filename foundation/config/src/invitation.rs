@@ -40,8 +40,10 @@ pub struct Terms {
     pub expires_at: Micros,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, derive_more::Debug)]
 #[serde(deny_unknown_fields)]
+// Omits the secrets.
+#[debug("Invitation {{ node_id: {node_id}, .. }}")]
 pub struct Invitation {
     format: u32,
     /// The id that is reserved for the node.
@@ -74,13 +76,6 @@ pub struct Certificates {
     pub server_key: String,
     pub peer_certificate: String,
     pub peer_key: String,
-}
-
-/// Omits the secrets.
-impl std::fmt::Debug for Invitation {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Invitation").field("node_id", &self.node_id).finish_non_exhaustive()
-    }
 }
 
 /// Why an invitation cannot be made or used.

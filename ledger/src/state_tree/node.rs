@@ -91,6 +91,8 @@ struct Cell {
     hashes: [[AtomicU64; 4]; 2],
 }
 
+#[derive(derive_more::Debug)]
+#[debug("Nodes {{ .. }}")]
 pub(super) struct Nodes {
     branches: Table<Cell>,
     pub(super) buckets: Arc<Shelf>,
@@ -155,11 +157,5 @@ impl<'n> Loads<'n> {
         let any = !self.cells.is_empty();
         black_box(self.cells.drain(..).fold(0, |sum, cell| sum ^ both_ends(cell)));
         any
-    }
-}
-
-impl std::fmt::Debug for Nodes {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Nodes").finish_non_exhaustive()
     }
 }

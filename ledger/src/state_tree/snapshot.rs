@@ -241,15 +241,11 @@ fn check(leaves: &NewLeaves, first_key: &[u8], len: usize, hash: Hash) -> Result
 
 /// A source of leaves, and the cursor that was opened last. Keep one reader to read many buckets of a ledger: the store then
 /// prepares its reads only once.
+#[derive(derive_more::Debug)]
+#[debug("LeafReader {{ .. }}")]
 pub struct LeafReader<'s, S: LeafSource> {
     source: &'s S,
     cursor: RefCell<Option<(LedgerId, S::Leaves<'s>)>>,
-}
-
-impl<S: LeafSource> std::fmt::Debug for LeafReader<'_, S> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("LeafReader").finish_non_exhaustive()
-    }
 }
 
 impl<'s, S: LeafSource> LeafReader<'s, S> {

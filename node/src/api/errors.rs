@@ -211,25 +211,15 @@ pub(super) fn with_reason(status: Status) -> Status {
 }
 
 /// Why a call could not be answered.
-#[derive(Debug)]
+#[derive(Debug, derive_more::From)]
 pub(crate) enum Problem {
+    #[from]
     Refused(Status),
     /// The response cannot be proven from the view that was read, but can from a newer one.
     Outdated,
     /// The store failed: the node stops.
+    #[from]
     Fault(StoreFault),
-}
-
-impl From<Status> for Problem {
-    fn from(status: Status) -> Self {
-        Self::Refused(status)
-    }
-}
-
-impl From<StoreFault> for Problem {
-    fn from(fault: StoreFault) -> Self {
-        Self::Fault(fault)
-    }
 }
 
 impl From<ReadError> for Problem {

@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fmt,
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
@@ -30,7 +29,8 @@ use crate::{
 ///
 /// A channel is made when a peer's address is learnt; it connects with the first call, and again with the next call
 /// after a connection was lost. Must be used within a tokio runtime.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Peers {{ own: {:?}, .. }}", self.own())]
 pub struct Peers(Arc<Inner>);
 
 struct Inner {
@@ -191,11 +191,5 @@ impl Peers {
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Peer>> {
         lock(&self.0.peers)
-    }
-}
-
-impl fmt::Debug for Peers {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Peers").field("own", &self.own()).finish_non_exhaustive()
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Contract: no error quotes the document that holds them.
 
-use std::{collections::BTreeMap, fmt, path::PathBuf, process::Stdio, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, path::PathBuf, process::Stdio, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use chrono::DateTime;
@@ -39,6 +39,8 @@ pub(super) enum Source {
     },
 }
 
+#[derive(derive_more::Debug)]
+#[debug("Temporary({name:?})")]
 pub(super) struct Temporary {
     /// What messages call the source.
     name: String,
@@ -62,12 +64,6 @@ struct Document {
     #[serde(alias = "Token")]
     session_token: Option<String>,
     expiration: Option<String>,
-}
-
-impl fmt::Debug for Temporary {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Temporary").field(&self.name).finish()
-    }
 }
 
 #[async_trait]

@@ -1,6 +1,6 @@
 //! A token: what it says, and the name by which the cluster knows it.
 
-use std::{borrow::Cow, fmt};
+use std::borrow::Cow;
 
 use base64::{Engine as _, prelude::BASE64_URL_SAFE_NO_PAD};
 use serde_json::{Map, Value};
@@ -21,7 +21,9 @@ const TIME_DIGITS: usize = 10;
 const LATEST_S: u64 = 9_999_999_999;
 
 /// A JSON Web Token (RFC 7519) as its text says. Whether an issuer signed it is found out elsewhere.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+// Leaves out the token.
+#[debug("Token({:?})", self.id())]
 pub struct Token<'a> {
     /// Header and claims as they were signed.
     signed: &'a str,
@@ -166,13 +168,6 @@ fn seconds(value: &Value) -> Option<u64> {
     let text = text_of(value)?;
     let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
     whole.parse().ok().filter(|_| fraction.bytes().all(|byte| byte.is_ascii_digit()))
-}
-
-/// Leaves out the token.
-impl fmt::Debug for Token<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Token").field(&self.id()).finish()
-    }
 }
 
 /// The audience of tokens that are good for one key only: `key` is its id.

@@ -20,6 +20,9 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const MAX_FILE_BYTES: u64 = 16 << 20;
 
 /// A value that follows its files. It is the same [`Arc`] for as long as they do not change.
+#[derive(derive_more::Debug)]
+// Leaves out the value, which may be a secret.
+#[debug("Reloading {{ .. }}")]
 pub struct Reloading<T> {
     value: RwLock<Arc<T>>,
     files: Option<Mutex<Files<T>>>,
@@ -142,11 +145,4 @@ fn digest(path: &Path) -> Result<Hash, String> {
     }
     let contents = Zeroizing::new(fs::read(path).map_err(|error| unreadable(&error))?);
     Ok(sha256(&[contents.as_slice()]))
-}
-
-/// Leaves out the value, which may be a secret.
-impl<T> fmt::Debug for Reloading<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Reloading").finish_non_exhaustive()
-    }
 }

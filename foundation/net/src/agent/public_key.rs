@@ -1,9 +1,6 @@
 //! An Ed25519 public key as OpenSSH writes it: `ssh-ed25519 AAAA… comment`.
 
-use std::{
-    fmt,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use ed25519_dalek::{Signature, SigningKey, VerifyingKey};
@@ -12,7 +9,8 @@ use super::protocol::{ED25519, blob, unblob};
 use crate::tls::files::{self, FileError};
 
 /// The public half of a key that an agent holds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[display("{ED25519} {}", STANDARD.encode(blob(_0)))]
 pub struct PublicKey(pub [u8; 32]);
 
 /// Why a file gives no public key. It never quotes the file, which may hold a secret by mistake.
@@ -54,11 +52,5 @@ impl PublicKey {
     pub fn signed(&self, data: &[u8], signature: &[u8; 64]) -> bool {
         let key = VerifyingKey::from_bytes(&self.0);
         key.and_then(|key| key.verify_strict(data, &Signature::from_bytes(signature))).is_ok()
-    }
-}
-
-impl fmt::Display for PublicKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{ED25519} {}", STANDARD.encode(blob(&self.0)))
     }
 }

@@ -1,6 +1,6 @@
 //! The cluster's own certificate authority.
 
-use std::{fmt, path::Path, time::Duration};
+use std::{path::Path, time::Duration};
 
 use quorate_core::{name::ClusterId, position::Micros};
 use rcgen::{
@@ -37,12 +37,16 @@ pub struct ClientCertificate {
 ///
 /// On disk: `authority.crt` (public; every node and every client has a copy) and `authority.key` (0600; needed
 /// only to issue). Keys are ECDSA P-256.
+#[derive(derive_more::Debug)]
+#[debug("Authority {{ .. }}")]
 pub struct Authority {
     certificate: String,
     issuer: Issuer<'static, KeyPair>,
 }
 
 /// A certificate and its private key, both PEM.
+#[derive(derive_more::Debug)]
+#[debug("Issued {{ certificate: {certificate:?}, .. }}")]
 pub struct Issued {
     pub certificate: String,
     /// PKCS #8; wiped from memory when dropped.
@@ -221,18 +225,6 @@ fn params(common_name: &str, now: Micros, lifetime: Duration) -> CertificatePara
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.use_authority_key_identifier_extension = true;
     params
-}
-
-impl fmt::Debug for Authority {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Authority").finish_non_exhaustive()
-    }
-}
-
-impl fmt::Debug for Issued {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Issued").field("certificate", &self.certificate).finish_non_exhaustive()
-    }
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -1,7 +1,6 @@
 //! Certificates and trust anchors as loaded, and the client-facing TLS configuration.
 
 use std::{
-    fmt,
     path::Path,
     sync::{Arc, PoisonError, RwLock},
     time::Duration,
@@ -32,6 +31,8 @@ pub(super) fn provider() -> Arc<CryptoProvider> {
     Arc::new(quorate_base::http::tls::provider())
 }
 
+#[derive(derive_more::Debug)]
+#[debug("Credentials {{ certificates: {}, .. }}", chain.len())]
 pub struct Credentials {
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
@@ -138,12 +139,6 @@ impl Credentials {
     }
 }
 
-impl fmt::Debug for Credentials {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Credentials").field("certificates", &self.chain.len()).finish_non_exhaustive()
-    }
-}
-
 /// The authorities whose certificates are trusted.
 #[derive(Clone, Debug)]
 pub struct Roots(pub(super) Arc<RootCertStore>);
@@ -177,7 +172,8 @@ impl Roots {
 }
 
 /// TLS towards clients, with a certificate that can be replaced while serving. Clones share the certificate.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("ServerTls {{ .. }}")]
 pub struct ServerTls {
     config: Arc<RwLock<Arc<ServerConfig>>>,
     /// The cluster whose operators are recognised by their certificates.
@@ -240,12 +236,6 @@ impl ServerTls {
     /// Who a client is that showed these certificates. They were verified in the handshake.
     pub(super) fn identify(&self, shown: Option<&[CertificateDer<'_>]>) -> ClientIdentity {
         ClientIdentity::of(shown, self.operators)
-    }
-}
-
-impl fmt::Debug for ServerTls {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ServerTls").finish_non_exhaustive()
     }
 }
 

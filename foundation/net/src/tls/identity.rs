@@ -1,6 +1,6 @@
 //! The identity in a certificate: which node, or an operator.
 
-use std::{fmt, str::FromStr};
+use std::str::FromStr;
 
 use quorate_core::{name::ClusterId, position::NodeId};
 use rustls_pki_types::CertificateDer;
@@ -13,7 +13,8 @@ const SCHEME: &str = "quorate:";
 ///
 /// Written `quorate:node:<cluster id, 32 hex digits>:<node id, decimal>` and carried as a URI in the subject
 /// alternative names (RFC 5280 §4.2.1.6). There is one way to write each identity.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, derive_more::Display)]
+#[display("{SCHEME}node:{cluster}:{node}")]
 pub struct PeerIdentity {
     pub cluster: ClusterId,
     pub node: NodeId,
@@ -80,12 +81,6 @@ fn uris<'a>(certificate: &'a X509Certificate<'_>) -> Result<Vec<&'a str>, Identi
             _ => None,
         })
         .collect())
-}
-
-impl fmt::Display for PeerIdentity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{SCHEME}node:{}:{}", self.cluster, self.node)
-    }
 }
 
 impl FromStr for PeerIdentity {

@@ -1,7 +1,7 @@
 //! TLS between nodes: both sides show a certificate, both sides check it.
 
 use std::{
-    fmt, io,
+    io,
     sync::{Arc, PoisonError, RwLock},
     time::Duration,
 };
@@ -26,7 +26,8 @@ use super::{
 };
 
 /// This node's side of every connection to and from its peers. Clones share the certificates.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("PeerTls {{ own: {own:?}, .. }}")]
 pub struct PeerTls {
     own: PeerIdentity,
     current: Arc<RwLock<Arc<Material>>>,
@@ -194,12 +195,6 @@ async fn connect_plain(address: &str) -> io::Result<Connection> {
     let tcp = TcpStream::connect(address).await?;
     let (local, remote) = connection::prepare(&tcp)?;
     Ok(Connection::new(tcp, local, remote))
-}
-
-impl fmt::Debug for PeerTls {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("PeerTls").field("own", &self.own).finish_non_exhaustive()
-    }
 }
 
 /// Why a peer could not be reached.

@@ -16,6 +16,8 @@ use crate::{
 };
 
 /// Shared by the writer and all views.
+#[derive(derive_more::Debug)]
+#[debug("Database {{ path: {:?}, .. }}", files.path)]
 pub(crate) struct Database {
     // Dropped (closed) before `files`, which may then remove the directory.
     db: DB,
@@ -71,12 +73,6 @@ impl Drop for Files {
         if let Err(error) = removal::remove_dir_all(&self.path) {
             tracing::warn!(path = %self.path.display(), %error, "a replaced state database was not removed");
         }
-    }
-}
-
-impl std::fmt::Debug for Database {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Database").field("path", &self.files.path).finish_non_exhaustive()
     }
 }
 

@@ -133,6 +133,8 @@ fn read_tile(database: &Database, ledger: LedgerId, level: u8, number: u64) -> R
 ///
 /// There are two generations. What is read moves to the young one; when that reaches half of the bound, it replaces the
 /// old one.
+#[derive(derive_more::Debug)]
+#[debug("TileCache {{ capacity: {capacity}, .. }}")]
 pub(crate) struct TileCache {
     capacity: usize,
     generations: Mutex<Generations>,
@@ -146,12 +148,6 @@ struct Generations {
 
 /// Ledger, level, number.
 type TileKey = (u32, u8, u64);
-
-impl std::fmt::Debug for TileCache {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("TileCache").field("capacity", &self.capacity).finish_non_exhaustive()
-    }
-}
 
 impl TileCache {
     /// A cache of about `bytes`.
