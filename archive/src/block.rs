@@ -5,6 +5,7 @@
 //! earlier blocks (revisions, times, the state root, the log's root) is not checked here.
 
 use bytes::Bytes;
+use getter_methods::Getters;
 use quorate_core::{
     checker::{self, Rule, check_frame},
     entry::{CommitLeaf, EntryError, Leaf, OpKind, Operation, TransactionLeaf, meta_digest},
@@ -14,42 +15,30 @@ use quorate_core::{
 use quorate_proto::v1::{Content, LogEntry};
 
 /// The leaves that one block added to a ledger.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Getters)]
 pub struct Block {
     transactions: Vec<Transaction>,
     commit: CommitLeaf,
+    #[getters(skip)]
     leaf: Bytes,
+    /// Hashes of its leaves, the commit leaf's last.
     leaf_hashes: Vec<Hash>,
 }
 
 /// A transaction of a block.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Getters)]
 pub struct Transaction {
+    #[getters(copy)]
     index: LogIndex,
+    #[getters(skip)]
     pub(crate) checked: checker::Transaction,
     entry: LogEntry,
 }
 
 impl Block {
     #[must_use]
-    pub fn transactions(&self) -> &[Transaction] {
-        &self.transactions
-    }
-
-    #[must_use]
-    pub const fn commit(&self) -> &CommitLeaf {
-        &self.commit
-    }
-
-    #[must_use]
     pub const fn commit_bytes(&self) -> &Bytes {
         &self.leaf
-    }
-
-    /// Hashes of its leaves, the commit leaf's last.
-    #[must_use]
-    pub fn leaf_hashes(&self) -> &[Hash] {
-        &self.leaf_hashes
     }
 
     /// Log index of its first leaf.
@@ -76,11 +65,6 @@ impl Block {
 }
 
 impl Transaction {
-    #[must_use]
-    pub const fn index(&self) -> LogIndex {
-        self.index
-    }
-
     #[must_use]
     pub const fn leaf(&self) -> &TransactionLeaf {
         self.checked.leaf()
@@ -122,11 +106,6 @@ impl Transaction {
     #[must_use]
     pub fn into_parts(self) -> (checker::Transaction, LogEntry) {
         (self.checked, self.entry)
-    }
-
-    #[must_use]
-    pub const fn entry(&self) -> &LogEntry {
-        &self.entry
     }
 }
 

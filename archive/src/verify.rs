@@ -14,6 +14,7 @@ use std::{
     sync::Arc,
 };
 
+use getter_methods::Getters;
 use quorate_core::{
     checker::{Changes, CheckError, LedgerState, Newest, Predecessor, Violation, check_block},
     entry::{OpKind, Operation},
@@ -44,104 +45,38 @@ pub type ValuePosition = (LogIndex, u32);
 
 /// An archive or export that was verified with a policy. Only [`Archive::verify`] and
 /// [`Export::verify`](crate::Export::verify) make one.
-#[derive(Debug)]
+#[derive(Debug, Getters)]
 pub struct Verified {
     pub(crate) cluster: ClusterOrigin,
+    /// Its ledgers, `_system` first.
     pub(crate) ledgers: Vec<VerifiedLedger>,
+    /// What a backup lacks, or keeps although it was erased.
     pub(crate) gaps: Vec<Gap>,
 }
 
 /// A ledger of a verified archive or export.
-#[derive(Debug)]
+#[derive(Debug, Getters)]
 pub struct VerifiedLedger {
     name: LedgerName,
+    /// The checkpoint that covers the ledger, with its signers.
     certified: CertifiedCheckpoint,
+    #[getters(copy)]
     state_root: Hash,
+    /// The time of its last block.
+    #[getters(copy)]
     time: Micros,
     transactions: u64,
-    keys: u64,
-    erased: u64,
-    erased_elsewhere: u64,
-    kept_despite: Option<LogIndex>,
-    bytes: u64,
-}
-
-impl Verified {
-    #[must_use]
-    pub const fn cluster(&self) -> &ClusterOrigin {
-        &self.cluster
-    }
-
-    /// Its ledgers, `_system` first.
-    #[must_use]
-    pub fn ledgers(&self) -> &[VerifiedLedger] {
-        &self.ledgers
-    }
-
-    /// What a backup lacks, or keeps although it was erased.
-    #[must_use]
-    pub fn gaps(&self) -> &[Gap] {
-        &self.gaps
-    }
-}
-
-impl VerifiedLedger {
-    #[must_use]
-    pub const fn name(&self) -> &LedgerName {
-        &self.name
-    }
-
-    /// The checkpoint that covers the ledger, with its signers.
-    #[must_use]
-    pub const fn certified(&self) -> &CertifiedCheckpoint {
-        &self.certified
-    }
-
-    #[must_use]
-    pub const fn state_root(&self) -> Hash {
-        self.state_root
-    }
-
-    /// The time of its last block.
-    #[must_use]
-    pub const fn time(&self) -> Micros {
-        self.time
-    }
-
-    #[must_use]
-    pub const fn transactions(&self) -> u64 {
-        self.transactions
-    }
-
     /// Number of keys that were ever written.
-    #[must_use]
-    pub const fn keys(&self) -> u64 {
-        self.keys
-    }
-
+    keys: u64,
     /// Number of values that were erased and are not in the archive.
-    #[must_use]
-    pub const fn erased(&self) -> u64 {
-        self.erased
-    }
-
+    erased: u64,
     /// How many of those are missing because the caller [accounted for them](crate::Export::erased_elsewhere).
-    #[must_use]
-    pub const fn erased_elsewhere(&self) -> u64 {
-        self.erased_elsewhere
-    }
-
+    erased_elsewhere: u64,
     /// The first transaction that erases a value which the export still holds. Always `None` for a backup.
-    #[must_use]
-    pub const fn kept_despite(&self) -> Option<LogIndex> {
-        self.kept_despite
-    }
-
+    #[getters(copy)]
+    kept_despite: Option<LogIndex>,
     /// Bytes that the ledger takes in storage.
-    #[must_use]
-    pub const fn bytes(&self) -> u64 {
-        self.bytes
-    }
+    bytes: u64,
 }
 
 impl Archive {

@@ -8,6 +8,7 @@
 //! Whose key it is, `_system` says ([`crate::system::access`]). Revisions and times are the cluster's, and not signed.
 
 use ed25519_dalek::{Signer as _, SigningKey};
+use getter_methods::Getters;
 use prost::{Message, bytes::Bytes};
 
 use crate::answer::IncludedTransaction;
@@ -375,10 +376,14 @@ impl SignedMeta {
 }
 
 /// Who signed a request. Only verifying the signature makes one.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Getters)]
 pub struct Signer {
+    /// The author's name. Only a signing key signs it; for other keys, the replicas have checked that the key is this author's.
     author: String,
+    /// The ledger that it signed for. After a restore, that is the one of the earlier cluster.
     origin: Origin,
+    /// The [id](credential_id) of its key.
+    #[getters(copy)]
     key_id: Hash,
 }
 
@@ -397,24 +402,6 @@ impl Signer {
             transaction.leaf(),
             operations,
         )
-    }
-
-    /// The author's name. Only a signing key signs it; for other keys, the replicas have checked that the key is this author's.
-    #[must_use]
-    pub fn author(&self) -> &str {
-        &self.author
-    }
-
-    /// The ledger that it signed for. After a restore, that is the one of the earlier cluster.
-    #[must_use]
-    pub const fn origin(&self) -> &Origin {
-        &self.origin
-    }
-
-    /// The [id](credential_id) of its key.
-    #[must_use]
-    pub const fn key_id(&self) -> Hash {
-        self.key_id
     }
 }
 

@@ -15,6 +15,7 @@
 //! ```
 
 use ed25519_dalek::{Signer as _, SigningKey, VerifyingKey};
+use getter_methods::Getters;
 
 use crate::hash::{Hash, sha256};
 use crate::key::{KeyError, ed25519, read_public_key};
@@ -168,10 +169,13 @@ impl SignedBlock {
 }
 
 /// A block that its proposer signed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Getters)]
 pub struct VerifiedBlock {
+    #[getters(skip)]
     block: SignedBlock,
+    /// The block's hash.
     hash: Hash,
+    /// Who signed it.
     proposer: BlockPublicKey,
 }
 
@@ -186,18 +190,6 @@ impl VerifiedBlock {
     #[must_use]
     pub const fn signed(&self) -> &SignedBlock {
         &self.block
-    }
-
-    /// The block's hash.
-    #[must_use]
-    pub const fn hash(&self) -> &Hash {
-        &self.hash
-    }
-
-    /// Who signed it.
-    #[must_use]
-    pub const fn proposer(&self) -> &BlockPublicKey {
-        &self.proposer
     }
 
     /// Checks that `body` is what was signed.

@@ -19,6 +19,8 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use getter_methods::Getters;
+
 use crate::position::NodeId;
 
 /// Between the cluster origin and the id of a node in a key name. This is why no ledger may be called `node`.
@@ -216,10 +218,13 @@ impl ClusterOrigin {
 }
 
 /// The origin line of a ledger's checkpoints, and the name of its log key. Cheap to clone.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Getters)]
 pub struct Origin {
+    #[getters(skip)]
     text: Arc<str>,
+    /// The cluster's part.
     cluster: ClusterOrigin,
+    /// The ledger's name.
     ledger: LedgerName,
 }
 
@@ -235,18 +240,6 @@ impl Origin {
         let (cluster, ledger) =
             text.rsplit_once('/').ok_or_else(|| NameError::Origin { text: text.to_owned() })?;
         Ok(ClusterOrigin::parse(cluster)?.ledger(&LedgerName::new(ledger)?))
-    }
-
-    /// The cluster's part.
-    #[must_use]
-    pub const fn cluster(&self) -> &ClusterOrigin {
-        &self.cluster
-    }
-
-    /// The ledger's name.
-    #[must_use]
-    pub const fn ledger(&self) -> &LedgerName {
-        &self.ledger
     }
 
     /// The origin.

@@ -17,6 +17,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use getter_methods::Getters;
 use prost::Message as _;
 use quorate_core::{
     name::{ClusterOrigin, LedgerName},
@@ -61,12 +62,16 @@ pub(crate) fn id_of(prefix: &[u8], key: &[u8]) -> Result<NodeId, NodeError> {
 }
 
 /// The nodes of a cluster, as the documents say. Empty before it is founded.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Getters)]
 pub struct Registry {
+    /// By id, removed ones included.
     nodes: BTreeMap<NodeId, NodeRecord>,
+    /// By id, used ones included.
     invitations: BTreeMap<NodeId, InvitationRecord>,
+    /// The cosigner set in force; `None` before the first.
     cosigners: Option<Arc<CosignerSet>>,
     /// In a cluster that continues another, until it has a set of its own: the last epoch of the previous cluster.
+    #[getters(skip)]
     earlier: u64,
 }
 
@@ -91,32 +96,14 @@ impl Registry {
         Self { nodes, invitations, cosigners, earlier }
     }
 
-    /// By id, removed ones included.
-    #[must_use]
-    pub const fn nodes(&self) -> &BTreeMap<NodeId, NodeRecord> {
-        &self.nodes
-    }
-
     #[must_use]
     pub fn node(&self, id: NodeId) -> Option<&NodeRecord> {
         self.nodes.get(&id)
     }
 
-    /// By id, used ones included.
-    #[must_use]
-    pub const fn invitations(&self) -> &BTreeMap<NodeId, InvitationRecord> {
-        &self.invitations
-    }
-
     #[must_use]
     pub fn invitation(&self, id: NodeId) -> Option<&InvitationRecord> {
         self.invitations.get(&id)
-    }
-
-    /// The cosigner set in force; `None` before the first.
-    #[must_use]
-    pub const fn cosigners(&self) -> Option<&Arc<CosignerSet>> {
-        self.cosigners.as_ref()
     }
 
     /// The epoch of the set in force; before the first set, the last epoch of the previous cluster, or 0.

@@ -7,6 +7,7 @@
 use std::path::Path;
 
 use bytes::Bytes;
+use getter_methods::Getters;
 use prost::Message as _;
 use quorate_core::{
     entry::OpKind,
@@ -33,13 +34,17 @@ pub const STATEMENT_FORMAT: &str = "quorate-frozen-ledger/1";
 pub const STATEMENT: &str = "statement.json";
 
 /// What an export of a frozen ledger proves. Only [`Export::frozen`] makes one.
-#[derive(Debug)]
+#[derive(Debug, Getters)]
 pub struct FrozenLedger {
     cluster: ClusterOrigin,
+    #[getters(skip)]
     system: VerifiedLedger,
     ledger: VerifiedLedger,
     /// Log index of the document in `_system`.
+    #[getters(skip)]
     index: LogIndex,
+    /// The revision of the document: how often the ledger was frozen or thawed.
+    #[getters(copy)]
     revision: Revision,
     reason: String,
 }
@@ -143,27 +148,6 @@ impl Export {
 }
 
 impl FrozenLedger {
-    #[must_use]
-    pub const fn cluster(&self) -> &ClusterOrigin {
-        &self.cluster
-    }
-
-    #[must_use]
-    pub const fn ledger(&self) -> &VerifiedLedger {
-        &self.ledger
-    }
-
-    #[must_use]
-    pub fn reason(&self) -> &str {
-        &self.reason
-    }
-
-    /// The revision of the document: how often the ledger was frozen or thawed.
-    #[must_use]
-    pub const fn revision(&self) -> Revision {
-        self.revision
-    }
-
     fn statement(&self, path: &Path) -> Result<String, ArchiveError> {
         let ledger = &self.ledger;
         let (name, certified) = (ledger.name(), ledger.certified());

@@ -3,6 +3,7 @@
 //! Nothing here is verified. [`Signers`](crate::Signers) verifies the contents against a policy.
 
 use bytes::Bytes;
+use getter_methods::Getters;
 use prost::Message;
 use quorate_core::checkpoint::Checkpoint;
 use quorate_core::hash::Hash;
@@ -29,9 +30,11 @@ pub enum MembershipFileError {
 }
 
 /// The proofs of a cluster's membership changes, and anchors for checkpoints of former members.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Getters)]
 pub struct MembershipFile {
+    /// The proofs of the epochs, from the cluster's first.
     epochs: Vec<v1::EpochProof>,
+    /// The anchors.
     anchors: Vec<Anchor>,
 }
 
@@ -112,18 +115,6 @@ impl MembershipFile {
             && file.epochs.len() <= Self::MAX_EPOCHS
             && file.anchors.len() <= Self::MAX_ANCHORS;
         fits.then(|| file.encode_to_vec()).ok_or(MembershipFileError::TooLarge)
-    }
-
-    /// The proofs of the epochs, from the cluster's first.
-    #[must_use]
-    pub fn epochs(&self) -> &[v1::EpochProof] {
-        &self.epochs
-    }
-
-    /// The anchors.
-    #[must_use]
-    pub fn anchors(&self) -> &[Anchor] {
-        &self.anchors
     }
 
     /// Adds an anchor, in place of any other for the same checkpoint.

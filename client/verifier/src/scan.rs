@@ -1,5 +1,6 @@
 //! Verifies the pages of a scan, all as of one log index.
 
+use getter_methods::Getters;
 use quorate_core::answer::{Direction, KeyRange, Reading};
 use quorate_core::position::LogIndex;
 use quorate_proto::v1;
@@ -8,10 +9,15 @@ use crate::answer::{AnswerCheckpoint, AnswerParts, AsOfIndex};
 use crate::error::Distrust;
 
 /// Where a scan is: the range that is left, and the log index that all its pages are as of.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Getters)]
 pub struct ScanPosition {
+    #[getters(skip)]
     rest: Option<KeyRange>,
+    /// The order of the keys.
+    #[getters(copy)]
     direction: Direction,
+    /// The log index that the pages are as of. Known after the first page at the latest.
+    #[getters(copy)]
     at: Option<LogIndex>,
 }
 
@@ -24,16 +30,6 @@ impl ScanPosition {
     /// Whether everything was read.
     pub const fn is_done(&self) -> bool {
         self.rest.is_none()
-    }
-
-    /// The log index that the pages are as of. Known after the first page at the latest.
-    pub const fn at(&self) -> Option<LogIndex> {
-        self.at
-    }
-
-    /// The order of the keys.
-    pub const fn direction(&self) -> Direction {
-        self.direction
     }
 }
 

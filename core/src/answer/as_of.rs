@@ -5,6 +5,8 @@
 //! which names i as the one before it. If the first write comes after N, or there is none at a later size, the
 //! key held nothing.
 
+use getter_methods::Getters;
+
 use super::bundle::Proven;
 use super::error::{AnswerError, key_text};
 use super::history::previous;
@@ -16,10 +18,15 @@ use crate::entry::Leaf;
 use crate::position::{LogIndex, Micros};
 
 /// An answer, read as of an earlier log index. Made by [`Proven::as_of`].
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Getters)]
 pub struct AsOf<'a> {
+    #[getters(skip)]
     proven: &'a Proven,
+    /// The log index it is about.
+    #[getters(copy)]
     index: LogIndex,
+    /// The time of that leaf, by which expiry is judged.
+    #[getters(copy)]
     time: Micros,
 }
 
@@ -57,18 +64,6 @@ impl Proven {
 }
 
 impl AsOf<'_> {
-    /// The log index it is about.
-    #[must_use]
-    pub const fn index(&self) -> LogIndex {
-        self.index
-    }
-
-    /// The time of that leaf, by which expiry is judged.
-    #[must_use]
-    pub const fn time(&self) -> Micros {
-        self.time
-    }
-
     /// What a key held.
     ///
     /// Needs either the commit leaf and the state proof of the key, or no state proof and the transaction of

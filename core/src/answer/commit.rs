@@ -5,6 +5,8 @@
 //! added. Their root must be the leaf's, and the leaf's request id must be that of the idempotency key. So a
 //! leaf of somebody else's request, or with other values, cannot pass.
 
+use getter_methods::Getters;
+
 use super::contents::Contents;
 use super::error::AnswerError;
 use super::transaction::{IncludedTransaction, Meta, Paths, RevealedOperation, TransactionProof, include};
@@ -98,12 +100,18 @@ pub struct CommitAnswer {
 
 /// A leaf that says exactly what was sent. It is not proven to be in the log. For a write that is committed but
 /// not yet certified this is all there is: an unverified report of the leader.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Getters)]
 pub struct RebuiltTransaction {
+    /// Where the server says it is in the log.
+    #[getters(copy)]
     index: LogIndex,
+    /// The leaf.
     leaf: TransactionLeaf,
+    /// The operations as they must be in the log, in request order.
     operations: Vec<Operation>,
+    #[getters(skip)]
     contents: Vec<Option<Contents>>,
+    #[getters(skip)]
     meta: Meta,
 }
 
@@ -212,24 +220,6 @@ impl SentRequest<'_> {
 }
 
 impl RebuiltTransaction {
-    /// Where the server says it is in the log.
-    #[must_use]
-    pub const fn index(&self) -> LogIndex {
-        self.index
-    }
-
-    /// The leaf.
-    #[must_use]
-    pub const fn leaf(&self) -> &TransactionLeaf {
-        &self.leaf
-    }
-
-    /// The operations as they must be in the log, in request order.
-    #[must_use]
-    pub fn operations(&self) -> &[Operation] {
-        &self.operations
-    }
-
     /// The transaction as it can be shown to others, with all operations and their contents. `path` is its
     /// inclusion path under a checkpoint.
     #[must_use]

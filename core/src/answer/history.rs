@@ -4,6 +4,8 @@
 //! newest write, and from there the chain leads down to revision 1. Upwards it is the same chain, complete when
 //! it has reached the newest write.
 
+use getter_methods::Getters;
+
 use super::bundle::Proven;
 use super::contents::{Content, Contents};
 use super::error::{AnswerError, key_text};
@@ -73,52 +75,24 @@ impl HistoryCursor {
 }
 
 /// A page of a key's history: writes that follow each other without a gap.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Getters)]
 pub struct HistoryPage<'a> {
+    /// The writes, in the cursor's direction.
     entries: Vec<HistoryEntry<'a>>,
+    /// Where the next page begins. `None`: the history is complete in this direction.
     next: Option<HistoryCursor>,
 }
 
 /// One write of a key, with its transaction.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Getters)]
 pub struct HistoryEntry<'a> {
-    write: ProvenWrite,
-    content: Content<'a>,
-    transaction: &'a IncludedTransaction,
-}
-
-impl<'a> HistoryPage<'a> {
-    /// The writes, in the cursor's direction.
-    #[must_use]
-    pub fn entries(&self) -> &[HistoryEntry<'a>] {
-        &self.entries
-    }
-
-    /// Where the next page begins. `None`: the history is complete in this direction.
-    #[must_use]
-    pub const fn next(&self) -> Option<&HistoryCursor> {
-        self.next.as_ref()
-    }
-}
-
-impl<'a> HistoryEntry<'a> {
     /// The write: key, log index, revision, expiry.
-    #[must_use]
-    pub const fn write(&self) -> &ProvenWrite {
-        &self.write
-    }
-
+    write: ProvenWrite,
     /// What it wrote. A value is shown even if it has expired.
-    #[must_use]
-    pub const fn content(&self) -> Content<'a> {
-        self.content
-    }
-
+    #[getters(copy)]
+    content: Content<'a>,
     /// The transaction it was part of: time, request, meta.
-    #[must_use]
-    pub const fn transaction(&self) -> &'a IncludedTransaction {
-        self.transaction
-    }
+    transaction: &'a IncludedTransaction,
 }
 
 impl Proven {

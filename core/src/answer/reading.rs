@@ -1,5 +1,7 @@
 //! What a key holds according to a verified answer.
 
+use getter_methods::Getters;
+
 use super::contents::Contents;
 use super::transaction::ProvenWrite;
 use crate::position::LogIndex;
@@ -16,9 +18,11 @@ pub enum Reading {
 }
 
 /// A value that a key holds.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Getters)]
 pub struct Value {
+    /// The put: key, log index, revision, expiry.
     write: ProvenWrite,
+    /// Value, attributes and salt.
     contents: Contents,
 }
 
@@ -37,10 +41,15 @@ pub enum Absent {
 }
 
 /// A value that was erased.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Getters)]
 pub struct Erased {
+    /// The put whose value was erased.
     write: ProvenWrite,
+    /// Log index of the transaction with the erase operation.
+    #[getters(copy)]
     at: LogIndex,
+    /// Whether the value was erased through its [trail](crate::trail), so that [`Erased::at`] is a log index of the control ledger.
+    #[getters(copy)]
     is_in_trail: bool,
 }
 
@@ -82,12 +91,6 @@ impl Value {
         Self { write, contents }
     }
 
-    /// The put: key, log index, revision, expiry.
-    #[must_use]
-    pub const fn write(&self) -> &ProvenWrite {
-        &self.write
-    }
-
     /// The value's bytes.
     #[must_use]
     pub fn bytes(&self) -> &[u8] {
@@ -98,12 +101,6 @@ impl Value {
     #[must_use]
     pub fn attributes(&self) -> &[u8] {
         &self.contents.attributes
-    }
-
-    /// Value, attributes and salt.
-    #[must_use]
-    pub const fn contents(&self) -> &Contents {
-        &self.contents
     }
 
     /// Takes the contents out.
@@ -120,23 +117,5 @@ impl Erased {
 
     pub(crate) const fn in_trail(write: ProvenWrite, at: LogIndex) -> Self {
         Self { write, at, is_in_trail: true }
-    }
-
-    /// Whether the value was erased through its [trail](crate::trail), so that [`Erased::at`] is a log index of the control ledger.
-    #[must_use]
-    pub const fn is_in_trail(&self) -> bool {
-        self.is_in_trail
-    }
-
-    /// The put whose value was erased.
-    #[must_use]
-    pub const fn write(&self) -> &ProvenWrite {
-        &self.write
-    }
-
-    /// Log index of the transaction with the erase operation.
-    #[must_use]
-    pub const fn at(&self) -> LogIndex {
-        self.at
     }
 }

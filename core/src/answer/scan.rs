@@ -1,5 +1,7 @@
 //! Complete listings of a range or prefix, page by page.
 
+use getter_methods::Getters;
+
 use super::bundle::{Proven, state_write};
 use super::error::AnswerError;
 use super::range::{Direction, KeyRange};
@@ -9,9 +11,12 @@ use crate::hash::Hash;
 use crate::position::TreeSize;
 
 /// One page of a scan: all keys of the range it covers.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Getters)]
 pub struct Page {
+    /// Every key of the covered range that was ever written, in the scan's direction: values, and keys that
+    /// read as absent, with the proof why.
     readings: Vec<Reading>,
+    /// The part of the range that is still to be asked for. `None`: the listing is complete.
     rest: Option<KeyRange>,
 }
 
@@ -20,23 +25,10 @@ impl Page {
         Self { readings, rest }
     }
 
-    /// Every key of the covered range that was ever written, in the scan's direction: values, and keys that
-    /// read as absent, with the proof why.
-    #[must_use]
-    pub fn readings(&self) -> &[Reading] {
-        &self.readings
-    }
-
     /// Takes the readings out.
     #[must_use]
     pub fn into_readings(self) -> Vec<Reading> {
         self.readings
-    }
-
-    /// The part of the range that is still to be asked for. `None`: the listing is complete.
-    #[must_use]
-    pub const fn rest(&self) -> Option<&KeyRange> {
-        self.rest.as_ref()
     }
 }
 

@@ -1,5 +1,7 @@
 //! The state at a checkpoint: its commit leaf, and the time that decides which values have expired.
 
+use getter_methods::Getters;
+
 use super::error::AnswerError;
 use super::transaction::{LeafProof, include};
 use crate::entry::{CommitLeaf, Leaf};
@@ -9,9 +11,11 @@ use crate::position::{LogIndex, Micros};
 /// A certified checkpoint with its commit leaf, leaf `size − 1`, proven under it.
 ///
 /// One signature covers history and state: the commit leaf carries the state root (`docs/formats.md` §1).
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Getters)]
 pub struct CertifiedState {
+    /// The checkpoint.
     checkpoint: CertifiedCheckpoint,
+    /// The commit leaf: time of the block, state root, epoch.
     commit: CommitLeaf,
 }
 
@@ -34,18 +38,6 @@ impl CertifiedState {
             return Err(AnswerError::CommitPosition { index });
         }
         Ok(Self { checkpoint, commit })
-    }
-
-    /// The checkpoint.
-    #[must_use]
-    pub const fn checkpoint(&self) -> &CertifiedCheckpoint {
-        &self.checkpoint
-    }
-
-    /// The commit leaf: time of the block, state root, epoch.
-    #[must_use]
-    pub const fn commit(&self) -> &CommitLeaf {
-        &self.commit
     }
 
     /// The time that decides which values have expired under this checkpoint: the commit time, or the k-th

@@ -1,5 +1,7 @@
 //! A transaction that is in the log: its leaf is proven under a checkpoint, its operations under its leaf.
 
+use getter_methods::Getters;
+
 use super::contents::Contents;
 use super::error::{AnswerError, key_text};
 use crate::checkpoint::Checkpoint;
@@ -63,20 +65,29 @@ pub struct Meta {
 /// - `operations()` are proven to be at their positions; `is_complete()` says whether they are all.
 /// - Operations of a kind that this version does not know are proven like the others, but only counted.
 /// - Contents match their digests if they are present; they may be missing.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Getters)]
 pub struct IncludedTransaction {
+    /// Its log index.
+    #[getters(copy)]
     index: LogIndex,
+    /// Its leaf: time, request id, roots.
     leaf: TransactionLeaf,
+    /// The operations shown, by ascending position.
     operations: Vec<IncludedOperation>,
+    #[getters(skip)]
     opaque: usize,
+    #[getters(skip)]
     meta: Option<Meta>,
 }
 
 /// An operation proven to be part of its transaction.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Getters)]
 pub struct IncludedOperation {
+    /// Its place among the transaction's operations, from 0.
     position: u32,
+    /// What it does.
     operation: Operation,
+    /// What a put wrote, if shown. It matches the operation's digest.
     contents: Option<Contents>,
 }
 
@@ -116,24 +127,6 @@ impl IncludedTransaction {
         Ok(Self { index, leaf, operations, opaque, meta })
     }
 
-    /// Its log index.
-    #[must_use]
-    pub const fn index(&self) -> LogIndex {
-        self.index
-    }
-
-    /// Its leaf: time, request id, roots.
-    #[must_use]
-    pub const fn leaf(&self) -> &TransactionLeaf {
-        &self.leaf
-    }
-
-    /// The operations shown, by ascending position.
-    #[must_use]
-    pub fn operations(&self) -> &[IncludedOperation] {
-        &self.operations
-    }
-
     /// How many operations were shown whose kind this version does not know.
     #[must_use]
     pub const fn opaque_operations(&self) -> usize {
@@ -166,24 +159,6 @@ impl IncludedTransaction {
 }
 
 impl IncludedOperation {
-    /// Its place among the transaction's operations, from 0.
-    #[must_use]
-    pub const fn position(&self) -> u32 {
-        self.position
-    }
-
-    /// What it does.
-    #[must_use]
-    pub const fn operation(&self) -> &Operation {
-        &self.operation
-    }
-
-    /// What a put wrote, if shown. It matches the operation's digest.
-    #[must_use]
-    pub const fn contents(&self) -> Option<&Contents> {
-        self.contents.as_ref()
-    }
-
     /// `None` for an operation of a later version's kind, shown without contents.
     fn open(index: LogIndex, revealed: RevealedOperation) -> Result<Option<Self>, AnswerError> {
         let operation = match Operation::decode(&revealed.operation) {
@@ -263,9 +238,12 @@ fn open_meta(index: LogIndex, leaf: &TransactionLeaf, meta: Meta) -> Result<Meta
 /// A write that its transaction or the state tree proves to be in the log.
 ///
 /// `index()` is the log index of the transaction; the operation is a put or a delete, never an erase.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Getters)]
 pub struct ProvenWrite {
+    /// Log index of the transaction that wrote.
+    #[getters(copy)]
     index: LogIndex,
+    /// The operation: key, revision, previous write, expiry, digest.
     operation: Operation,
 }
 
@@ -273,18 +251,6 @@ impl ProvenWrite {
     /// `None` for an erase, which is not a write.
     pub(crate) fn new(index: LogIndex, operation: &Operation) -> Option<Self> {
         operation.kind.is_write().then(|| Self { index, operation: operation.clone() })
-    }
-
-    /// Log index of the transaction that wrote.
-    #[must_use]
-    pub const fn index(&self) -> LogIndex {
-        self.index
-    }
-
-    /// The operation: key, revision, previous write, expiry, digest.
-    #[must_use]
-    pub const fn operation(&self) -> &Operation {
-        &self.operation
     }
 
     /// The key written.

@@ -2,13 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use getter_methods::Getters;
+
 use super::rule::{KeyRule, Rule};
 use crate::entry::{Operation, TransactionLeaf, ops_root};
 
 /// A transaction leaf with all its operations, which lead to its `ops_root` and name each key once.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Getters)]
 pub struct Transaction {
+    /// The leaf in the log.
     leaf: TransactionLeaf,
+    /// The operations, in request order.
     operations: Vec<Operation>,
 }
 
@@ -31,15 +35,5 @@ impl Transaction {
             return Err(Rule::Key(repeated.key.clone(), KeyRule::Repeated));
         }
         Ok(Self { leaf, operations })
-    }
-
-    /// The leaf in the log.
-    pub const fn leaf(&self) -> &TransactionLeaf {
-        &self.leaf
-    }
-
-    /// The operations, in request order.
-    pub fn operations(&self) -> &[Operation] {
-        &self.operations
     }
 }

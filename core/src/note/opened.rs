@@ -1,30 +1,21 @@
 //! Notes whose signatures were verified.
 
+use getter_methods::Getters;
+
 use super::signature::{Cosignature, NoteSignature, cosign_message};
 use super::signed::{NoteError, SignedNote};
 use crate::checkpoint::Checkpoint;
 use crate::key::{KeyError, SignatureType, VerifierKey};
 
 /// A known key that signed the note.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Getters)]
 pub struct Signer {
-    key: VerifierKey,
-    time: Option<u64>,
-}
-
-impl Signer {
     /// The key.
-    #[must_use]
-    pub const fn key(&self) -> &VerifierKey {
-        &self.key
-    }
-
+    key: VerifierKey,
     /// When a cosigner signed (the latest, if more than once), in seconds since the Unix epoch by its own clock;
     /// `None` for a log key.
-    #[must_use]
-    pub const fn time(&self) -> Option<u64> {
-        self.time
-    }
+    #[getters(copy)]
+    time: Option<u64>,
 }
 
 /// A note that at least one known key signed, and in which every signature by a known key is valid.
@@ -36,9 +27,11 @@ impl Signer {
 ///     OpenedNote { note, signers: Vec::new() }
 /// }
 /// ```
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Getters)]
 pub struct OpenedNote {
+    /// The whole note, with the signatures of unknown keys; prints as the text that was opened.
     note: SignedNote,
+    /// The known keys that signed, each once, in the order of their first lines.
     signers: Vec<Signer>,
 }
 
@@ -77,18 +70,6 @@ impl OpenedNote {
     #[must_use]
     pub const fn checkpoint(&self) -> &Checkpoint {
         self.note.checkpoint()
-    }
-
-    /// The whole note, with the signatures of unknown keys; prints as the text that was opened.
-    #[must_use]
-    pub const fn note(&self) -> &SignedNote {
-        &self.note
-    }
-
-    /// The known keys that signed, each once, in the order of their first lines.
-    #[must_use]
-    pub fn signers(&self) -> &[Signer] {
-        &self.signers
     }
 
     /// The known cosigners among them (type 0x04) and their times, in seconds since the Unix epoch.

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use getter_methods::Getters;
+
 use crate::checkpoint::Checkpoint;
 use crate::key::{KeyError, KeyId, SignatureType, VerifierKey, is_key_name};
 use crate::text::{decode_base64, encode_base64};
@@ -10,10 +12,14 @@ use crate::text::{decode_base64, encode_base64};
 const DASH: &str = "— ";
 
 /// A signature line of any key, known or unknown. Nothing is verified.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Getters)]
 pub struct NoteSignature {
+    /// The key name, as the line has it.
     name: String,
+    /// The key id, as the line has it.
+    #[getters(copy)]
     id: KeyId,
+    /// The signature without the id; of a cosignature the time comes first.
     signature: Vec<u8>,
 }
 
@@ -39,24 +45,6 @@ impl NoteSignature {
             return None;
         }
         Some(Self { name: name.to_owned(), id: KeyId::new(*id), signature: signature.to_vec() })
-    }
-
-    /// The key name, as the line has it.
-    #[must_use]
-    pub fn name(&self) -> &str {
-        &self.name
-    }
-
-    /// The key id, as the line has it.
-    #[must_use]
-    pub const fn id(&self) -> KeyId {
-        self.id
-    }
-
-    /// The signature without the id; of a cosignature the time comes first.
-    #[must_use]
-    pub fn signature(&self) -> &[u8] {
-        &self.signature
     }
 
     /// Whether the line claims to be by this key.

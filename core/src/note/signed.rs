@@ -3,6 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use getter_methods::Getters;
+
 use super::signature::{Cosignature, NoteSignature};
 use crate::checkpoint::{Checkpoint, CheckpointError};
 use crate::key::KeyError;
@@ -15,9 +17,11 @@ pub const MAX_NOTE_BYTES: usize = 1 << 20;
 pub const MAX_SIGNATURES: usize = 128;
 
 /// A checkpoint and signature lines; nothing is verified.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Getters)]
 pub struct SignedNote {
+    /// What is signed.
     checkpoint: Checkpoint,
+    /// The signature lines, as they are in the note.
     signatures: Vec<NoteSignature>,
 }
 
@@ -55,18 +59,6 @@ impl SignedNote {
             signatures: signatures.collect::<Result<_, _>>()?,
             checkpoint: Checkpoint::parse(&format!("{text}\n"))?,
         })
-    }
-
-    /// What is signed.
-    #[must_use]
-    pub const fn checkpoint(&self) -> &Checkpoint {
-        &self.checkpoint
-    }
-
-    /// The signature lines, as they are in the note.
-    #[must_use]
-    pub fn signatures(&self) -> &[NoteSignature] {
-        &self.signatures
     }
 
     /// Adds a signature line and puts all lines in the canonical order. It replaces a line of the same key,

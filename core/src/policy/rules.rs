@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use getter_methods::Getters;
+
 use crate::hash::{Hash, sha256};
 use crate::key::{KeyId, OtherKey, VerifierKey};
 
@@ -31,82 +33,37 @@ impl Label {
 }
 
 /// A log of a policy.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Getters)]
 pub struct Log {
-    pub(super) key: VerifierKey,
-    pub(super) url: Option<Label>,
-}
-
-impl Log {
     /// Its key; the name of the key is the log's origin.
-    #[must_use]
-    pub const fn key(&self) -> &VerifierKey {
-        &self.key
-    }
-
+    pub(super) key: VerifierKey,
     /// Where it can be read, if the file says so.
-    #[must_use]
-    pub const fn url(&self) -> Option<&Label> {
-        self.url.as_ref()
-    }
+    pub(super) url: Option<Label>,
 }
 
 /// A cosigner of a policy: a replica or an outside witness.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Getters)]
 pub struct Witness {
+    /// The name in the file. It means nothing elsewhere.
     pub(super) name: Label,
+    /// Its key.
     pub(super) key: VerifierKey,
+    /// Where it can be reached, if the file says so.
     pub(super) url: Option<Label>,
 }
 
-impl Witness {
-    /// The name in the file. It means nothing elsewhere.
-    #[must_use]
-    pub const fn name(&self) -> &Label {
-        &self.name
-    }
-
-    /// Its key.
-    #[must_use]
-    pub const fn key(&self) -> &VerifierKey {
-        &self.key
-    }
-
-    /// Where it can be reached, if the file says so.
-    #[must_use]
-    pub const fn url(&self) -> Option<&Label> {
-        self.url.as_ref()
-    }
-}
-
 /// A log or witness of a policy with a key of another signature type.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Getters)]
 pub struct OtherSigner {
-    /// Empty for a log.
+    /// The name in the file; empty for a log. It means nothing elsewhere.
     pub(super) name: Label,
+    /// Its key.
     pub(super) key: OtherKey,
+    /// Where it can be reached, if the file says so.
     pub(super) url: Option<Label>,
 }
 
 impl OtherSigner {
-    /// The name in the file; empty for a log. It means nothing elsewhere.
-    #[must_use]
-    pub const fn name(&self) -> &Label {
-        &self.name
-    }
-
-    /// Its key.
-    #[must_use]
-    pub const fn key(&self) -> &OtherKey {
-        &self.key
-    }
-
-    /// Where it can be reached, if the file says so.
-    #[must_use]
-    pub const fn url(&self) -> Option<&Label> {
-        self.url.as_ref()
-    }
-
     /// The name, and why it never signs if that is so.
     pub(super) fn described(&self) -> String {
         match self.key.is_supported() {

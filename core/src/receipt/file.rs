@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use getter_methods::Getters;
 use prost::Message as _;
 
 use super::ReceiptError;
@@ -20,11 +21,16 @@ const HEADER: &str = "c2sp.org/tlog-proof@v1";
 const MAX_PATH: usize = 64;
 
 /// A receipt whose form is right. Nothing in it is verified. Prints as its file.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Getters)]
 pub struct Receipt {
+    /// The data from which its leaf is made again. Not verified.
     pub(super) extra: ReceiptExtra,
+    /// Position of its leaf: of the transaction, or of the commit leaf in a receipt of state. Not verified.
+    #[getters(copy)]
     pub(super) index: LogIndex,
+    #[getters(skip)]
     pub(super) path: Vec<Hash>,
+    /// Its checkpoint with the signatures. Not verified; the origin may decide with which policy to verify it.
     pub(super) note: SignedNote,
 }
 
@@ -110,24 +116,6 @@ impl Receipt {
             ..ReceiptExtra::default()
         };
         Ok(Self { extra, index, path: commit.path, note })
-    }
-
-    /// Position of its leaf: of the transaction, or of the commit leaf in a receipt of state. Not verified.
-    #[must_use]
-    pub const fn index(&self) -> LogIndex {
-        self.index
-    }
-
-    /// Its checkpoint with the signatures. Not verified; the origin may decide with which policy to verify it.
-    #[must_use]
-    pub const fn note(&self) -> &SignedNote {
-        &self.note
-    }
-
-    /// The data from which its leaf is made again. Not verified.
-    #[must_use]
-    pub const fn extra(&self) -> &ReceiptExtra {
-        &self.extra
     }
 }
 

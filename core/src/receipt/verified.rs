@@ -1,5 +1,6 @@
 //! Verified receipts, and what they answer.
 
+use getter_methods::Getters;
 use prost::Message as _;
 
 use super::message::{ReceiptExtra, TransactionMeta};
@@ -24,19 +25,24 @@ pub enum VerifiedReceipt {
 }
 
 /// Proves that a transaction is in the log, with the operations it shows.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Getters)]
 pub struct TransactionReceipt {
+    /// The certified checkpoint it is proven under.
     checkpoint: CertifiedCheckpoint,
+    /// The transaction: its leaf, and the operations shown, with their values.
     transaction: IncludedTransaction,
 }
 
 /// Proves what keys held at a checkpoint.
 ///
 /// It answers only for the keys that its state proof covers.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Getters)]
 pub struct StateReceipt {
+    #[getters(skip)]
     proven: Proven,
+    /// The state it is about: checkpoint, state root, time.
     state: CertifiedState,
+    /// The keys whose values the file carries, and what they held at the checkpoint.
     readings: Vec<Reading>,
 }
 
@@ -73,18 +79,6 @@ impl TransactionReceipt {
         let proof = receipt.extra.transaction(receipt.index, &receipt.path)?;
         let transaction = IncludedTransaction::verify(checkpoint.checkpoint(), proof, Paths::Required)?;
         Ok(Self { checkpoint, transaction })
-    }
-
-    /// The certified checkpoint it is proven under.
-    #[must_use]
-    pub const fn checkpoint(&self) -> &CertifiedCheckpoint {
-        &self.checkpoint
-    }
-
-    /// The transaction: its leaf, and the operations shown, with their values.
-    #[must_use]
-    pub const fn transaction(&self) -> &IncludedTransaction {
-        &self.transaction
     }
 
     /// Who sent the request, as reported by the leader of that time; `None` if the meta is not shown or has no
@@ -125,18 +119,6 @@ impl StateReceipt {
         let readings =
             operations.into_iter().map(|write| proven.read(write, state.time())).collect::<Result<_, _>>()?;
         Ok(Self { proven, state, readings })
-    }
-
-    /// The state it is about: checkpoint, state root, time.
-    #[must_use]
-    pub const fn state(&self) -> &CertifiedState {
-        &self.state
-    }
-
-    /// The keys whose values the file carries, and what they held at the checkpoint.
-    #[must_use]
-    pub fn readings(&self) -> &[Reading] {
-        &self.readings
     }
 
     /// What a key held at the checkpoint, or the proof that it held nothing.

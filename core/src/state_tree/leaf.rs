@@ -1,5 +1,7 @@
 //! Leaves and branches of the state tree: their hashes, and their errors.
 
+use getter_methods::Getters;
+
 use crate::entry::{MAX_KEY_LEN, Operation};
 use crate::hash::{self, Hash, STATE_BRANCH_PREFIX, STATE_LEAF_PREFIX};
 use crate::position::LogIndex;
@@ -22,9 +24,12 @@ pub fn branch_hash(d: u16, left: &Hash, right: &Hash) -> Hash {
 
 /// A leaf of the state tree: a key's newest write. The operation is 63 bytes and a key of 1 to 1,024 bytes; the
 /// other fields in the 63 bytes are not checked.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Getters)]
 pub struct StateLeaf {
+    /// Log index of the transaction that wrote the key last.
+    #[getters(copy)]
     index: LogIndex,
+    /// The encoded operation.
     op: Vec<u8>,
 }
 
@@ -41,18 +46,6 @@ impl StateLeaf {
     /// The leaf of a write that [`Operation::decode`] has accepted.
     pub(crate) fn of(index: LogIndex, write: &Operation) -> Self {
         Self { index, op: write.encode() }
-    }
-
-    /// Log index of the transaction that wrote the key last.
-    #[must_use]
-    pub const fn index(&self) -> LogIndex {
-        self.index
-    }
-
-    /// The encoded operation.
-    #[must_use]
-    pub fn op(&self) -> &[u8] {
-        &self.op
     }
 
     /// The key.

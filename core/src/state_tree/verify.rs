@@ -4,6 +4,8 @@
 //! tree with that root, in which nothing is pruned that could hold an answer. A proof cannot lie about what a
 //! pruned subtree's keys begin with: that is taken from a revealed leaf beside it.
 
+use getter_methods::Getters;
+
 use super::bits::{BitPrefix, Bits};
 use super::encoding::{BRANCH, EMPTY, LEAF, MAX_DEPTH, PRUNED};
 use super::leaf::{StateLeafError, branch_hash, key_of, leaf_hash};
@@ -36,32 +38,17 @@ pub fn verify(root: &Hash, query: &Query, proof: &[u8]) -> Result<VerifiedAnswer
 }
 
 /// The complete answer to a query at one state root. Only [`verify()`] makes one.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Getters)]
 pub struct VerifiedAnswer {
+    /// The state root under which this is the answer.
     root: Hash,
+    /// The query that was answered.
     query: Query,
+    /// All leaves the query asks for, in the order of their keys. Deleted keys are among them.
     leaves: Vec<VerifiedStateLeaf>,
 }
 
 impl VerifiedAnswer {
-    /// The state root under which this is the answer.
-    #[must_use]
-    pub const fn root(&self) -> &Hash {
-        &self.root
-    }
-
-    /// The query that was answered.
-    #[must_use]
-    pub const fn query(&self) -> &Query {
-        &self.query
-    }
-
-    /// All leaves the query asks for, in the order of their keys. Deleted keys are among them.
-    #[must_use]
-    pub fn leaves(&self) -> &[VerifiedStateLeaf] {
-        &self.leaves
-    }
-
     /// The leaf of this key; `None`: it was never written.
     ///
     /// # Errors
@@ -81,25 +68,16 @@ impl VerifiedAnswer {
 pub struct OutsideQuery;
 
 /// A leaf of a verified answer: the newest write of its key, a put or a delete.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Getters)]
 pub struct VerifiedStateLeaf {
+    /// Log index of the transaction that wrote the key last.
+    #[getters(copy)]
     index: LogIndex,
+    /// That write: a put or a delete.
     op: Operation,
 }
 
 impl VerifiedStateLeaf {
-    /// Log index of the transaction that wrote the key last.
-    #[must_use]
-    pub const fn index(&self) -> LogIndex {
-        self.index
-    }
-
-    /// That write: a put or a delete.
-    #[must_use]
-    pub const fn op(&self) -> &Operation {
-        &self.op
-    }
-
     /// Reads a leaf of the answer; its operation must be a write.
     fn decode(leaf: &Revealed<'_>) -> Result<Self, StateProofError> {
         let index = leaf.index.get();

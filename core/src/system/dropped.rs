@@ -3,6 +3,7 @@
 //! A record is written once and is final. It holds everything that nodes need to keep certifying the ledger's last
 //! checkpoint, so a restore needs nothing but `_system` for a dropped ledger.
 
+use getter_methods::Getters;
 use prost::{Message, bytes::Bytes};
 
 use crate::{
@@ -69,12 +70,17 @@ pub enum DropError {
 }
 
 /// A [`DropRecord`] that is consistent in itself.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Getters)]
 pub struct DroppedLedger {
+    /// The name of the ledger.
     name: LedgerName,
+    /// Where the archive was when the ledger was dropped. An administrator chose this text, and no node has checked it.
     location: String,
+    /// The right edge of the final log tree.
     frontier: Frontier,
+    /// The last commit leaf.
     commit: CommitLeaf,
+    #[getters(skip)]
     last: LeafProof,
 }
 
@@ -123,18 +129,6 @@ impl DropRecord {
 }
 
 impl DroppedLedger {
-    /// The name of the ledger.
-    #[must_use]
-    pub const fn name(&self) -> &LedgerName {
-        &self.name
-    }
-
-    /// Where the archive was when the ledger was dropped. An administrator chose this text, and no node has checked it.
-    #[must_use]
-    pub fn location(&self) -> &str {
-        &self.location
-    }
-
     /// The final size.
     #[must_use]
     pub const fn size(&self) -> TreeSize {
@@ -145,18 +139,6 @@ impl DroppedLedger {
     #[must_use]
     pub fn root(&self) -> Hash {
         self.frontier.root()
-    }
-
-    /// The right edge of the final log tree.
-    #[must_use]
-    pub const fn frontier(&self) -> &Frontier {
-        &self.frontier
-    }
-
-    /// The last commit leaf.
-    #[must_use]
-    pub const fn commit(&self) -> &CommitLeaf {
-        &self.commit
     }
 
     /// The bytes of the last leaf, with its inclusion path.

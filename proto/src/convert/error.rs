@@ -2,11 +2,15 @@
 
 use std::fmt;
 
+use getter_methods::Getters;
+
 /// A field of a message is malformed.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Getters)]
 #[error("{field}: {problem}")]
 pub struct WireError {
+    /// Path of the field, such as `operations[2].content.salt`.
     field: String,
+    /// What is wrong with it.
     problem: WireProblem,
 }
 
@@ -58,18 +62,6 @@ impl WireError {
     #[must_use]
     pub fn new(field: impl Into<String>, problem: WireProblem) -> Self {
         Self { field: field.into(), problem }
-    }
-
-    /// Path of the field, such as `operations[2].content.salt`.
-    #[must_use]
-    pub fn field(&self) -> &str {
-        &self.field
-    }
-
-    /// What is wrong with it.
-    #[must_use]
-    pub const fn problem(&self) -> &WireProblem {
-        &self.problem
     }
 
     /// The same error with its path seen from the message that holds the malformed one in `field`.

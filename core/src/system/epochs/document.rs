@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use getter_methods::Getters;
 use prost::{Message, bytes::Bytes};
 
 use super::error::EpochError;
@@ -44,39 +45,20 @@ pub struct Cosigner {
 }
 
 /// A replica of a verified set. Only [`EpochChain`](super::EpochChain) gives one.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Getters)]
 pub struct Member {
+    /// Its node id.
+    #[getters(copy)]
     pub(super) node: NodeId,
+    /// Its cosigner key.
     pub(super) key: VerifierKey,
+    /// The public key that signs its blocks.
     pub(super) block_key: [u8; 32],
+    /// Where clients reach it, `host:port`, as the document says.
     pub(super) client_address: String,
 }
 
 impl Member {
-    /// Its node id.
-    #[must_use]
-    pub const fn node(&self) -> NodeId {
-        self.node
-    }
-
-    /// Its cosigner key.
-    #[must_use]
-    pub const fn key(&self) -> &VerifierKey {
-        &self.key
-    }
-
-    /// Where clients reach it, `host:port`, as the document says.
-    #[must_use]
-    pub fn client_address(&self) -> &str {
-        &self.client_address
-    }
-
-    /// The public key that signs its blocks.
-    #[must_use]
-    pub const fn block_key(&self) -> &[u8; 32] {
-        &self.block_key
-    }
-
     pub(super) fn public_keys(&self) -> [&[u8; 32]; 2] {
         [self.key.public_key(), &self.block_key]
     }

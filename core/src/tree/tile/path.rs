@@ -3,6 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use getter_methods::Getters;
+
 use super::{HEIGHT, WIDTH};
 use crate::position::TreeSize;
 use crate::tree::node::at_level;
@@ -44,10 +46,14 @@ impl TileKind {
 /// Printed and parsed as in c2sp.org/tlog-tiles: `tile/<L>/<N>` or `tile/entries/<N>`, with `.p/<W>` where the tile
 /// is partial. N stands in groups of three digits, all but the last with an `x` in front: 1234067 is
 /// `x001/x234/067`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Getters)]
 pub struct TilePath {
+    /// What it holds.
+    #[getters(copy)]
     kind: TileKind,
+    /// Its number among those of its kind, from 0.
     index: u64,
+    /// How many hashes or entries it holds, 1 to 256.
     width: u16,
 }
 
@@ -82,28 +88,10 @@ impl TilePath {
         Self::at_size(self.kind, self.index, size).is_some_and(|there| self.width <= there.width)
     }
 
-    /// What it holds.
-    #[must_use]
-    pub const fn kind(&self) -> TileKind {
-        self.kind
-    }
-
     /// Its tile level; 0 for entries.
     #[must_use]
     pub const fn level(&self) -> u8 {
         self.kind.level()
-    }
-
-    /// Its number among those of its kind, from 0.
-    #[must_use]
-    pub const fn index(&self) -> u64 {
-        self.index
-    }
-
-    /// How many hashes or entries it holds, 1 to 256.
-    #[must_use]
-    pub const fn width(&self) -> u16 {
-        self.width
     }
 
     /// Whether it holds all 256 hashes or entries, and so never changes again.

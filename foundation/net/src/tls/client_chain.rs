@@ -6,6 +6,7 @@
 use std::{sync::Mutex, time::Duration};
 
 use bytes::Bytes;
+use getter_methods::Getters;
 use quorate_base::time::expiry::Validity;
 use quorate_core::{position::Micros, system::login::TokenId};
 use quorate_runtime::sync::lock;
@@ -16,14 +17,21 @@ use x509_parser::{extensions::GeneralName, prelude::X509Certificate};
 use super::validity::first_to_expire;
 
 /// A client's certificate, followed by its intermediate certificates.
-#[derive(Debug)]
+#[derive(Debug, Getters)]
 pub struct ClientChain {
+    #[getters(skip)]
     certificates: Vec<CertificateDer<'static>>,
+    /// The client's key, as the DER of a `SubjectPublicKeyInfo`.
     public_key: Bytes,
+    /// The [names](quorate_core::system::login::CERTIFICATE_NAMES) in the certificate. They mean nothing until it is verified.
     names: Vec<(&'static str, String)>,
+    /// When the certificate expires, in seconds since the Unix epoch.
     expires_s: u64,
+    /// The validity of the certificate in the chain that expires first.
+    #[getters(copy)]
     validity: Option<Validity>,
     /// The results of the current second, so that a busy connection does not verify signatures for every call.
+    #[getters(skip)]
     recent: Mutex<Vec<Verification>>,
 }
 
@@ -83,24 +91,6 @@ impl ClientChain {
         self.certificates.iter().map(|der| Bytes::copy_from_slice(der)).collect()
     }
 
-    /// The client's key, as the DER of a `SubjectPublicKeyInfo`.
-    #[must_use]
-    pub const fn public_key(&self) -> &Bytes {
-        &self.public_key
-    }
-
-    /// The [names](quorate_core::system::login::CERTIFICATE_NAMES) in the certificate. They mean nothing until it is verified.
-    #[must_use]
-    pub fn names(&self) -> &[(&'static str, String)] {
-        &self.names
-    }
-
-    /// When the certificate expires, in seconds since the Unix epoch.
-    #[must_use]
-    pub const fn expires_s(&self) -> u64 {
-        self.expires_s
-    }
-
     /// When the first certificate of the chain expires.
     #[must_use]
     pub fn ends_at(&self) -> Micros {
@@ -111,12 +101,6 @@ impl ClientChain {
     #[must_use]
     pub fn login_id(&self, expires_at: Micros) -> TokenId {
         TokenId::of_certificate(self.certificates.first().map_or(&[], |leaf| leaf), expires_at)
-    }
-
-    /// The validity of the certificate in the chain that expires first.
-    #[must_use]
-    pub const fn validity(&self) -> Option<Validity> {
-        self.validity
     }
 
     /// Verifies that the chain leads to one of these CA certificates (DER), and is valid for client authentication at this time.
