@@ -162,7 +162,7 @@ impl Ledger {
     pub(crate) async fn registered(&self, name: &LedgerName) -> Result<(LedgerRecord, VerifierKey), Error> {
         // Boxed because reading a ledger looks up its policy, which reads `_system`. The policy of `_system` itself is
         // never looked up.
-        let read = Box::pin(self.get(registry::key_of(name), ReadOptions::new())).await?;
+        let read = Box::pin(self.get(registry::ledger_key(name), ReadOptions::new())).await?;
         let Some(value) = read.value else {
             return Err(Error::not_found(
                 "unknown_ledger",

@@ -77,7 +77,7 @@ mod records;
 
 pub use self::{
     decode::Unreadable,
-    records::{LedgerRecord, MAX_VALUE_LEN, SETTINGS_KEY, SettingsRecord, ledger_key},
+    records::{MAX_VALUE_LEN, SETTINGS_KEY, SettingsRecord},
 };
 pub use crate::{
     features::{FEATURES_KEY, FeaturesRecord},
@@ -89,6 +89,7 @@ pub use quorate_core::system::{
         PrincipalRecord, REVOCATION_PREFIX, RevocationRecord, credential_key, principal_key, revocation_key,
     },
     frozen::{FROZEN_PREFIX, FreezeRecord, FreezeState, MAX_FREEZE_REASON, frozen_key},
+    ledgers::{LedgerRecord, ledger_key},
     lineage::{LINEAGE_PREFIX, Lineage, LineageLedger},
     login::{
         ISSUER_PREFIX, IssuerRecord, LOGIN_PREFIX, LoginRecord, PROVIDERS_KEY, ProvidersRecord, TokenId,

@@ -14,7 +14,7 @@ use quorate_core::{
 use crate::{access::Access, features::Features, registry::Registry};
 
 /// The number of a ledger, the same in every replica's store: they are numbered in the order of birth.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, derive_more::Display)]
 pub struct LedgerId(pub u32);
 
 impl LedgerId {
@@ -23,7 +23,7 @@ impl LedgerId {
 }
 
 /// The replicated state of the cluster as a whole.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClusterState {
     /// `None` before the first block.
     pub origin: Option<ClusterOrigin>,

@@ -108,7 +108,7 @@ impl Client {
         let size_of =
             |name: &str| claimed.iter().find(|ledger| ledger.name == name).and_then(|ledger| ledger.size);
         let endpoint = answered.replica.endpoint();
-        let entries = self.records_under(registry::PREFIX).await?;
+        let entries = self.records_under(registry::LEDGER_PREFIX).await?;
         let mut freezes = BTreeMap::new();
         for value in self.records_under(FROZEN_PREFIX).await?.into_iter().filter_map(|entry| entry.value) {
             let record: FreezeRecord = decode(value.value, endpoint)?;
@@ -131,7 +131,7 @@ impl Client {
             expired.extend(records.into_iter().map(|entry| entry.key.slice(EXPIRED_PREFIX.len()..)));
         }
         // Like `_system`, the audit trail is the cluster's own.
-        let audit = registry::key_of(&LedgerName::audit());
+        let audit = registry::ledger_key(&LedgerName::audit());
         let documents =
             entries.into_iter().filter(|entry| entry.key != audit).filter_map(|entry| entry.value);
         documents

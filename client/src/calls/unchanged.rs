@@ -46,7 +46,7 @@ impl Client {
             self.used_ledger(name, &membership).is_none() && membership.policy.log(&origin(name)).is_none()
         });
         for names in names.chunks(MAX_PAGE as usize) {
-            let keys: Vec<_> = names.iter().map(registry::key_of).collect();
+            let keys: Vec<_> = names.iter().map(registry::ledger_key).collect();
             for (name, read) in names.iter().zip(system.get_many(&keys, ReadOptions::new()).await?) {
                 if let Some(record) = read.value
                     && let Ok((_, key)) = registry::parse(&record.value, name, &origin(name))

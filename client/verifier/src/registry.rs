@@ -3,22 +3,8 @@
 use quorate_core::key::VerifierKey;
 use quorate_core::name::LedgerName;
 
-/// The prefix of their keys. The name of the ledger follows.
-pub const PREFIX: &[u8] = b"ledgers/";
-
-/// The document of a ledger.
-#[derive(Clone, PartialEq, prost::Message)]
-pub struct LedgerRecord {
-    /// The name of the ledger.
-    #[prost(string, tag = "1")]
-    pub name: String,
-    /// The origin of its checkpoints.
-    #[prost(string, tag = "2")]
-    pub origin: String,
-    /// The verifier key of its log.
-    #[prost(string, tag = "3")]
-    pub log_vkey: String,
-}
+pub use quorate_core::system::access::LEDGER_PREFIX;
+pub use quorate_core::system::ledgers::{LedgerRecord, ledger_key};
 
 /// Why the document of a ledger is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -47,11 +33,6 @@ impl RegistryError {
             Self::OtherLog => "its log key belongs to another log",
         }
     }
-}
-
-/// The key of a ledger's document.
-pub fn key_of(name: &LedgerName) -> Vec<u8> {
-    [PREFIX, name.as_str().as_bytes()].concat()
 }
 
 /// Reads the document of a ledger.

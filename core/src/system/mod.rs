@@ -6,7 +6,7 @@
 //! | the cosigner set of each epoch | [`epochs`] |
 //! | principals, roles, keys and logins | [`access`], [`login`] |
 //! | the administrators, and their signatures on changes | [`hardening`] |
-//! | frozen and dropped ledgers | [`frozen`], [`dropped`] |
+//! | the ledgers, and which are frozen or dropped | [`ledgers`], [`frozen`], [`dropped`] |
 //! | the cluster that this one continues, and the acceptance of a restore | [`lineage`], [`restore`] |
 //! | the features in use | [`features`] |
 //!
@@ -19,6 +19,7 @@ pub mod epochs;
 pub mod features;
 pub mod frozen;
 pub mod hardening;
+pub mod ledgers;
 pub mod lineage;
 pub mod login;
 pub mod nodes;

@@ -4,7 +4,7 @@ use quorate_core::{
     entry::MAX_NOT_AFTER,
     key::{KeyError, SignatureType, VerifierKey},
     name::{ClusterOrigin, LedgerName, Origin},
-    system::access::LEDGER_PREFIX,
+    system::ledgers::LedgerRecord,
 };
 
 use crate::view::Settings;
@@ -14,19 +14,6 @@ pub const SETTINGS_KEY: &[u8] = b"settings";
 
 /// The largest value that the settings may allow, bytes.
 pub const MAX_VALUE_LEN: u32 = 32 << 20;
-
-#[derive(Clone, PartialEq, prost::Message)]
-pub struct LedgerRecord {
-    /// Its name, as in the key.
-    #[prost(string, tag = "1")]
-    pub name: String,
-    /// Its origin, `<cluster origin>/<name>`.
-    #[prost(string, tag = "2")]
-    pub origin: String,
-    /// The vkey of its log key (type 0x01), named by its origin.
-    #[prost(string, tag = "3")]
-    pub log_vkey: String,
-}
 
 /// The settings that affect apply.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -43,12 +30,6 @@ impl From<Settings> for SettingsRecord {
     fn from(settings: Settings) -> Self {
         Self { max_not_after_us: settings.max_not_after_us, max_value_len: settings.max_value_len }
     }
-}
-
-/// The key of the [`LedgerRecord`] of a ledger.
-#[must_use]
-pub fn ledger_key(name: &LedgerName) -> Vec<u8> {
-    [LEDGER_PREFIX, name.as_str().as_bytes()].concat()
 }
 
 /// Why the settings or the record of a ledger are invalid.

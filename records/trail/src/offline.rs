@@ -29,7 +29,7 @@ pub enum ProofError {
 /// # Errors
 /// [`Error`].
 pub async fn log_key_receipt(client: &Client, ledger: &str) -> Result<Receipt, Error> {
-    let key = [registry::PREFIX, ledger.as_bytes()].concat();
+    let key = [registry::LEDGER_PREFIX, ledger.as_bytes()].concat();
     Box::pin(client.ledger(LedgerName::SYSTEM).state_receipt(key)).await
 }
 
@@ -63,7 +63,7 @@ impl<'a> System<'a> {
     pub fn signers_of(&self, ledger: &str, receipt: &Receipt) -> Result<Signers, ProofError> {
         let unproven = || ProofError::Invalid("the receipt does not prove the log key of this ledger");
         let name = LedgerName::new(ledger).map_err(|_| unproven())?;
-        let reading = self.state(receipt)?.get(&registry::key_of(&name)).map_err(|_| unproven())?;
+        let reading = self.state(receipt)?.get(&registry::ledger_key(&name)).map_err(|_| unproven())?;
         let Reading::Value(record) = reading else { return Err(unproven()) };
         let origin = self.cluster.ledger(&name);
         let (_, key) = registry::parse(record.bytes(), &name, origin.as_str()).map_err(|_| unproven())?;

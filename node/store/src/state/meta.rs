@@ -13,10 +13,7 @@ use quorate_core::{
     position::{BlockHeight, Epoch, Micros, TreeSize},
     tree::Frontier,
 };
-use quorate_ledger::{
-    access::Access,
-    view::{ClusterState, LedgerHead, LedgerId, Settings},
-};
+use quorate_ledger::view::{ClusterState, LedgerHead, LedgerId, Settings};
 
 use crate::log::LogId;
 
@@ -125,22 +122,7 @@ const FORMAT: u32 = super::directory::FORMAT_VERSION;
 impl AppliedRow {
     /// The row of an empty store.
     pub(crate) fn new(cluster_id: [u8; 16]) -> Self {
-        let cluster = ClusterState {
-            origin: None,
-            last_block: None,
-            id: None,
-            epoch: Epoch::new(0),
-            registry: Arc::default(),
-            settings: Settings::default(),
-            next_ledger: LedgerId(0),
-            continues: None,
-            restore: None,
-            frozen: Arc::default(),
-            dropped: Arc::default(),
-            access: Access::default(),
-            features: 0,
-        };
-        Self { cluster_id, applied: Applied::default(), cluster, lists_erased: true }
+        Self { cluster_id, applied: Applied::default(), cluster: ClusterState::default(), lists_erased: true }
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
@@ -188,19 +170,14 @@ impl AppliedRow {
             last_block: last_block.transpose()?,
             id: has_origin.then(|| ClusterId::new(cluster_id)),
             epoch: Epoch::new(message.epoch),
-            // Registry, restore, frozen and dropped ledgers, access and features are read from the documents afterwards (`load`).
-            registry: Arc::default(),
             settings: Settings {
                 max_not_after_us: message.max_not_after_us,
                 max_value_len: message.max_value_len,
             },
             next_ledger: LedgerId(message.next_ledger),
             continues: message.continues,
-            restore: None,
-            frozen: Arc::default(),
-            dropped: Arc::default(),
-            access: Access::default(),
-            features: 0,
+            // Registry, restore, frozen and dropped ledgers, access and features are read from the documents afterwards (`load`).
+            ..ClusterState::default()
         };
         let last = message.log_id.map(|id| LogId { term: id.term, index: id.index });
         let membership = message.membership.map(|m| (LogId { term: m.term, index: m.index }, m.bytes));
