@@ -5,9 +5,9 @@ use std::cmp::Reverse;
 use super::error::PolicyError;
 use super::rules::{Member, OtherSigner, Policy};
 use crate::checkpoint::Checkpoint;
-use crate::key::{OtherKey, VerifierKey};
+use crate::key::{KeyError, OtherKey, VerifierKey};
 use crate::name::{ClusterOrigin, LedgerName};
-use crate::note::{OpenedNote, SignedNote, Signer};
+use crate::note::{NoteError, OpenedNote, SignedNote, Signer};
 
 /// A cosignature is *future-dated* if its time is more than this many seconds ahead of the verifier's clock. It then counts
 /// for certification, but not for freshness or expiry.
@@ -230,5 +230,16 @@ impl Policy {
             Member::Group(_) => None,
         };
         name.unwrap_or_default()
+    }
+
+    /// When each of [`Policy::other_witnesses`] cosigned a note, in seconds; the newest time if it did so more than once.
+    fn other_times(&self, note: &SignedNote) -> Result<Vec<Option<u64>>, PolicyError> {
+        let time_of = |key: &OtherKey| {
+            let lines = note.signatures().iter().filter(|line| key.is_named_by(line));
+            let mut times = lines.map(|line| key.verify(line, note.checkpoint()));
+            times.try_fold(None, |newest, time| Ok::<_, KeyError>(newest.max(time?)))
+        };
+        let times = self.other_witnesses.iter().map(|witness| time_of(&witness.key));
+        times.collect::<Result<_, _>>().map_err(|error| PolicyError::Note(NoteError::Signature(error)))
     }
 }

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::str::FromStr;
 
-use super::administrators::{ADMINISTRATOR, parse_key_id};
 use super::error::{PolicyFileError, PolicyProblem};
 use super::rules::{
     Group, Label, Log, MAX_POLICY_BYTES, MAX_RULE_BYTES, Member, OtherSigner, Policy, Quorum, Witness,
@@ -20,6 +19,8 @@ const GROUP: &str = "group <name> <k|all|any> <name>...";
 const QUORUM: &str = "quorum <name|none>";
 /// The name that no witness or group can have.
 const NONE: &[u8] = b"none";
+/// The first word of a line that names an administrator. The line is a comment, so other parsers still read the file.
+const ADMINISTRATOR: &[u8] = b"quorate-administrator";
 
 impl Policy {
     /// Reads a policy file, also as editors and git save it ([`text::restore`]).
@@ -426,4 +427,11 @@ pub(super) fn line(file: &mut Vec<u8>, items: &[&[u8]], url: Option<&Label>) {
         file.extend_from_slice(url.as_bytes());
     }
     file.push(b'\n');
+}
+
+/// A line with anything but a key ID remains an ordinary comment.
+fn parse_key_id(digits: &[u8]) -> Option<Hash> {
+    let mut id = [0; Hash::LEN];
+    hex::decode_to_slice(digits, &mut id).ok()?;
+    Some(Hash::new(id))
 }

@@ -22,11 +22,9 @@
 //! A policy that cannot be met by any signatures does not parse. A weak one does: [`Policy::promise`] says what it is worth.
 //! Nothing here looks at a clock: the caller compares [`Policy::quorum_time_until`] with its own.
 
-mod administrators;
 mod certified;
 mod error;
 mod file;
-mod other;
 mod quorum;
 mod replace;
 mod rules;

@@ -52,7 +52,10 @@ pub struct Witness {
     pub(super) url: Option<Label>,
 }
 
-/// A log or witness of a policy with a key of another signature type.
+/// A log or witness of a policy with a key of another signature type than Ed25519.
+///
+/// A file that names them is read like any other, because others may verify them. ML-DSA-44 witnesses count here, too.
+/// A log or witness of an unknown type has never signed, as far as this policy is concerned.
 #[derive(Debug, Clone, PartialEq, Eq, Getters)]
 pub struct OtherSigner {
     /// The name in the file; empty for a log. It means nothing elsewhere.
@@ -175,6 +178,12 @@ impl Policy {
         &self.witnesses
     }
 
+    /// The witnesses whose keys have another signature type, in the order of the file.
+    #[must_use]
+    pub fn other_witnesses(&self) -> &[OtherSigner] {
+        &self.other_witnesses
+    }
+
     /// The witness with this public key, whatever the key's name.
     #[must_use]
     pub fn witness(&self, key: &VerifierKey) -> Option<&Witness> {
@@ -185,6 +194,19 @@ impl Policy {
     #[must_use]
     pub fn keys(&self) -> &[VerifierKey] {
         &self.keys
+    }
+
+    /// The [IDs](crate::system::access::credential_id) of the administrators' keys. Their signature lets a client
+    /// [follow to a weaker set of replicas](crate::system::epochs).
+    #[must_use]
+    pub const fn administrators(&self) -> &BTreeSet<Hash> {
+        &self.administrators
+    }
+
+    /// The same policy with exactly these administrators.
+    #[must_use]
+    pub fn with_administrators(&self, key_ids: impl IntoIterator<Item = Hash>) -> Self {
+        Self { administrators: key_ids.into_iter().collect(), ..self.clone() }
     }
 
     /// SHA-256 of the printed policy, short enough to compare by voice. Comments, administrators and spacing do not

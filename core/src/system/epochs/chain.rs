@@ -5,13 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::approval::approver;
 use super::document::{COSIGNERS_KEY, CosignerSet, Member};
 use super::error::EpochError;
-use super::tolerance::Tolerance;
 use crate::answer::{Bundle, Proven, Reading};
 use crate::hash::Hash;
 use crate::key::VerifierKey;
 use crate::name::ClusterOrigin;
 use crate::note::SignedNote;
-use crate::policy::Policy;
+use crate::policy::{Policy, ReplaceError};
 use crate::position::{Epoch, NodeId};
 
 /// What proves the step from one set to the next. Unverified.
@@ -218,5 +217,25 @@ impl EpochChain {
             }
         }
         Ok(())
+    }
+}
+
+/// How many members of the replicas' group must lie to defeat a rule of k of n.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Tolerance {
+    /// To certify a false checkpoint by themselves: k.
+    to_forge: usize,
+    /// To get two histories certified: 2k − n.
+    to_fork: usize,
+}
+
+impl Tolerance {
+    fn of(policy: &Policy, cluster: &ClusterOrigin) -> Result<Self, ReplaceError> {
+        let (threshold, size) = policy.replica_rule(cluster)?;
+        Ok(Self { to_forge: threshold, to_fork: threshold.saturating_mul(2).saturating_sub(size) })
+    }
+
+    fn at_most(self, limit: Self) -> Self {
+        Self { to_forge: self.to_forge.min(limit.to_forge), to_fork: self.to_fork.min(limit.to_fork) }
     }
 }

@@ -24,7 +24,6 @@ mod approval;
 mod chain;
 mod document;
 mod error;
-mod tolerance;
 
 pub use approval::removal_subject;
 pub use chain::{EpochChain, EpochLink, membership_file_name};

@@ -12,7 +12,6 @@
 
 mod error;
 mod invitation;
-mod public_key;
 mod record;
 mod rules;
 mod signature;
@@ -22,13 +21,13 @@ mod view;
 pub use crate::authorship::{request_digest, writes_subject};
 pub use error::HardeningError;
 pub use invitation::InvitationKey;
-pub use public_key::AdminPublicKey;
 pub use record::{
     AdminKey, HARDENING_KEY, HardeningRecord, MAX_ADMIN_KEYS, MAX_SIGNED_LEDGERS, MAX_UNSIGNED,
 };
 pub use rules::SystemTransaction;
 pub use signature::{
-    ADMIN_SIGNATURE_KEY, AdminMeta, AdminSignature, RecordWrite, SIGNATURE_LIFETIME, records_subject,
+    ADMIN_SIGNATURE_KEY, AdminMeta, AdminPublicKey, AdminSignature, RecordWrite, SIGNATURE_LIFETIME,
+    records_subject,
 };
 pub use system_records::SystemRecords;
 pub use view::{SystemView, is_administrative};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use prost::{Message, bytes::Bytes};
 
-use super::{error::HardeningError, public_key::AdminPublicKey};
+use super::{error::HardeningError, signature::AdminPublicKey};
 use crate::{
     hash::Hash,
     name::{ClusterId, LedgerName},

@@ -1,10 +1,11 @@
-//! What an administrator signs (`docs/formats.md`, "Hardened clusters").
+//! What an administrator signs, and the keys that verify it (`docs/formats.md`, "Hardened clusters").
 
 use prost::{Message, bytes::Bytes};
 
-use super::{error::HardeningError, public_key::AdminPublicKey};
+use super::error::HardeningError;
 use crate::{
     hash::{Hash, sha256},
+    key::client,
     name::Origin,
     position::Micros,
     system::{access::credential_id, epochs::COSIGNERS_KEY},
@@ -130,4 +131,26 @@ pub struct AdminMeta {
     /// The [`request_digest`](crate::authorship::request_digest), 32 bytes.
     #[prost(bytes = "bytes", tag = "5")]
     pub request: Bytes,
+}
+
+/// A public key that can verify administrative signatures.
+#[derive(Debug, Clone)]
+pub struct AdminPublicKey(Vec<u8>);
+
+impl AdminPublicKey {
+    /// Parses the DER of a `SubjectPublicKeyInfo`.
+    ///
+    /// # Errors
+    /// [`HardeningError::KeyType`].
+    pub fn parse(der: &[u8]) -> Result<Self, HardeningError> {
+        client::can_sign(der).then(|| Self(der.to_vec())).ok_or(HardeningError::KeyType)
+    }
+
+    /// Verifies a signature in the encoding that TLS uses: 64 bytes for Ed25519, and ASN.1 DER over SHA-256 for P-256.
+    ///
+    /// # Errors
+    /// [`HardeningError::InvalidSignature`].
+    pub fn verify(&self, message: &[u8], signature: &[u8]) -> Result<(), HardeningError> {
+        client::verify(&self.0, message, signature).then_some(()).ok_or(HardeningError::InvalidSignature)
+    }
 }
