@@ -20,7 +20,6 @@ mod health;
 mod history;
 mod key_proof;
 mod leadership;
-mod ledger_info;
 mod lineage;
 mod log;
 mod login;

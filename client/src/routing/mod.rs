@@ -11,7 +11,6 @@
 //! | Who leads, and where is it? | `discovery` |
 //! | Why is a write held back? | `write_limit` |
 
-mod before_call;
 mod discovery;
 mod learnt;
 mod patience;
@@ -20,6 +19,5 @@ mod replicas;
 mod retry;
 mod write_limit;
 
-pub(crate) use before_call::BeforeCall;
-pub(crate) use replicas::Replicas;
+pub(crate) use replicas::{BeforeCall, Replicas};
 pub(crate) use retry::Answered;

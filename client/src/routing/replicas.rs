@@ -5,11 +5,11 @@
 
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
-use quorate_base::time::clock::{self, Stopwatch};
+use futures::future::BoxFuture;
+use quorate_base::time::clock::{self, Deadline, Stopwatch};
 use quorate_core::position::NodeId;
 use tokio::sync::{OnceCell, watch};
 
-use super::before_call::BeforeCall;
 use super::learnt::Learnt;
 use super::patience::{Patience, SecondReads};
 use super::write_limit::WriteLimit;
@@ -326,5 +326,20 @@ impl Replicas {
 
     fn known(&self) -> RwLockReadGuard<'_, Vec<Arc<Replica>>> {
         self.known.read().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The application's chance to hold back a call, for example until it has renewed its login.
+/// See [`ClientBuilder::before_call`](crate::ClientBuilder::before_call).
+#[derive(Clone, derive_more::Debug)]
+#[debug("BeforeCall")]
+pub(crate) struct BeforeCall(pub(crate) Arc<dyn Fn() -> Option<BoxFuture<'static, ()>> + Send + Sync>);
+
+impl BeforeCall {
+    /// Leaves half of the time to the call, which may succeed without the preparation, or else report what is missing.
+    pub(super) async fn wait(&self, deadline: Deadline) {
+        if let Some(preparation) = (self.0)() {
+            tokio::time::timeout(deadline.remaining().unwrap_or_default() / 2, preparation).await.ok();
+        }
     }
 }

@@ -12,7 +12,6 @@ mod failure;
 mod link;
 mod replica;
 mod rpc;
-mod signed;
 
 pub(crate) use connect::{Connector, Dialling, EndpointAddress};
 pub(crate) use diagnostics::Diagnostics;
@@ -20,5 +19,4 @@ pub(crate) use failure::Failure;
 #[cfg(test)]
 pub(crate) use link::Link;
 pub(crate) use replica::Replica;
-pub(crate) use rpc::{EntryStream, FeedStream, HealthCheck, Route, Rpc, StreamableCommit};
-pub(crate) use signed::Signed;
+pub(crate) use rpc::{EntryStream, FeedStream, HealthCheck, Route, Rpc, Signed, StreamableCommit};
