@@ -9,14 +9,13 @@ use std::{
     time::Duration,
 };
 
-use quorate_core::position::{Micros, NodeId};
+use quorate_core::{
+    name::LedgerName,
+    position::{Micros, NodeId, TreeSize},
+};
 use quorate_net::tls::CertificateEnds;
 
 use crate::{clock::Clock, sync::lock};
-
-mod witnesses;
-
-pub use witnesses::{WitnessStatus, WitnessStatuses};
 
 /// Interval between two log lines about one transfer.
 const TELL_EVERY: Duration = Duration::from_secs(10);
@@ -220,6 +219,38 @@ pub struct Activity {
     pub certificates: CertificateEnds,
     pub witnesses: WitnessStatuses,
     pub refused: RefusedPeers,
+}
+
+/// What a witness has cosigned of a ledger.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct WitnessStatus {
+    /// Largest size that it cosigned, as far as this node knows; zero: none.
+    pub size: TreeSize,
+    /// When it signed that, seconds since the Unix epoch.
+    pub time_s: u64,
+    /// Checkpoints that this node sent it.
+    pub submitted: u64,
+    /// How many of these it cosigned.
+    pub accepted: u64,
+    /// Why it did not cosign the last one; `None`: it did.
+    pub problem: Option<String>,
+}
+
+/// The status of each outside witness, by the name of its key, and ledger. Nothing is decided by it. Clones share it.
+#[derive(Debug, Clone, Default)]
+pub struct WitnessStatuses(Arc<Mutex<BTreeMap<(String, LedgerName), WitnessStatus>>>);
+
+impl WitnessStatuses {
+    /// A copy of the present state.
+    #[must_use]
+    pub fn now(&self) -> BTreeMap<(String, LedgerName), WitnessStatus> {
+        lock(&self.0).clone()
+    }
+
+    pub(crate) fn change(&self, witness: &str, ledger: &LedgerName, change: impl FnOnce(&mut WitnessStatus)) {
+        let mut all = lock(&self.0);
+        change(all.entry((witness.to_owned(), ledger.clone())).or_default());
+    }
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@
 //! | `watchdog` | checks this node's progress, and compares it with the others |
 //! | `clocks` | confirms the signing time against the clocks of the other voters |
 //! | `handover`, `succession` | transfers leadership when this node is degraded or stops; to whom, and how often |
-//! | `stopped` | a node that does not take part, and says why |
+//! | `servers` | runs and stops the servers, also those of a node that does not take part and says why |
 //! | `equivocation` | after a divergence: whether a leader signed two blocks for one position |
 //!
 //! The order matters. Anything wrong with the configuration, keys, certificates, ports and directories is
@@ -40,7 +40,6 @@ mod peer_port;
 mod ports;
 mod run;
 mod servers;
-mod stopped;
 mod succession;
 mod watchdog;
 

@@ -8,7 +8,7 @@ use quorate_net::tls::CertificateEnds;
 use super::{
     error::RunError,
     open::{self, PortSecurity},
-    stopped::StatusPorts,
+    servers::StatusPorts,
 };
 use crate::{
     clock::Clock,

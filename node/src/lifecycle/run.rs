@@ -16,7 +16,7 @@ use super::{
     open::{self, OpenError},
     peer_port::PeerPort,
     ports::{self, Ports, Running},
-    stopped::{self, StatusPorts},
+    servers::{self, StatusPorts},
 };
 use crate::{
     activity::RefusedPeers,
@@ -123,7 +123,7 @@ async fn start_and_serve(
             // So that nobody waits for an answer on the peer port.
             drop(ports);
             let stopped = start.absent(Absence::Fault(error.to_string()));
-            stopped::say(stopped, for_status, shutdown, serving).await;
+            servers::say_why(stopped, for_status, shutdown, serving).await;
             tracing::info!("stopping");
             return Ok(());
         }
@@ -185,7 +185,7 @@ impl Start<'_> {
                 }
             };
             let stopped = self.absent(Absence::Fault(why.clone()));
-            if !stopped::say(stopped, ports, there, || serving(running)).await {
+            if !servers::say_why(stopped, ports, there, || serving(running)).await {
                 tracing::info!("stopping");
                 return Ok(false);
             }
@@ -222,7 +222,7 @@ impl Start<'_> {
                 return admitted;
             }
             let waiting = self.absent(Absence::Waiting(waiting(&directories)));
-            stopped::say(waiting, ports.for_status(), admitted, serving).await
+            servers::say_why(waiting, ports.for_status(), admitted, serving).await
         };
         tokio::select! {
             admitted = admitted => admitted?,

@@ -1,8 +1,10 @@
 //! The servers of a node: stopped together, with a little time for calls in flight.
 
-use std::{future::Future, time::Duration};
+use std::{future::Future, sync::Arc, time::Duration};
 
 use tokio::{sync::watch, task::JoinSet};
+
+use crate::{api::Stopped, http, tls::Listener};
 
 /// How long calls in flight may take when the node stops.
 const DRAIN: Duration = Duration::from_secs(3);
@@ -40,4 +42,37 @@ impl Servers {
             self.tasks.shutdown().await;
         }
     }
+}
+
+/// The ports on which a node that does not take part says why: its files are damaged or missing, or it waits to be admitted.
+/// No Raft runs behind them, so it cannot vote.
+pub(super) struct StatusPorts {
+    /// `None` while the certificate for it is missing.
+    pub(super) client: Option<Listener>,
+    pub(super) http: Listener,
+}
+
+/// Answers with `stopped` until `ended` completes, and returns its result. `serving` is called once the ports
+/// are served.
+pub(super) async fn say_why<T>(
+    stopped: Stopped,
+    ports: StatusPorts,
+    ended: impl Future<Output = T>,
+    serving: impl FnOnce(),
+) -> T {
+    let mut servers = Servers::new();
+    let (source, http, on_http) = (Arc::new(stopped.clone()), ports.http.incoming(), servers.stopping());
+    servers.spawn(http::serve(http, source, http::Deadlines::default(), on_http));
+    if let Some(client) = ports.client {
+        let (client, on_client) = (client.incoming(), servers.stopping());
+        servers.spawn(async move {
+            if let Err(error) = stopped.serve(client, on_client).await {
+                tracing::error!(%error, "the client port has ended");
+            }
+        });
+    }
+    serving();
+    let given = ended.await;
+    servers.stop().await;
+    given
 }

@@ -1,4 +1,5 @@
-//! `ChangeAccess`, `Harden`, `AcceptRestore` and `ExpireLedger`: each change is one transaction of `_system` whose author is the administrator.
+//! `ListAccess`, `ChangeAccess`, `Harden`, `AcceptRestore` and `ExpireLedger`. Each change is one transaction of `_system` whose author
+//! is the administrator.
 
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use quorate_core::{
     system::{
         dropped::{ExpiryRecord, expired_key},
         hardening::{ADMIN_SIGNATURE_KEY, HardeningError, SystemView},
+        login::LoginRecord,
         restore::{RESTORE_KEY, RestoreRecord},
     },
 };
@@ -35,6 +37,18 @@ use crate::api::{
 const VALID_US: u64 = 60 * 1_000_000;
 
 impl Api {
+    pub(in crate::api) fn access_now(&self) -> Result<v1::ListAccessResponse, Problem> {
+        let view = self.view();
+        let access = &view.cluster().access;
+        let listed = convert::list_access(
+            view.cluster().system_view(&self.parts().node.cluster.origin),
+            access.is_closed(),
+            access.logins().flat_map(shown_login),
+            |key| view.system_revision(key).map(|revision| revision.map(Revision::get)),
+        )?;
+        Ok(v1::ListAccessResponse { unnamed: self.0.unnamed.now(), ..listed })
+    }
+
     pub(in crate::api) async fn change_access(
         &self,
         request: v1::ChangeAccessRequest,
@@ -157,4 +171,18 @@ fn check_not_own(revoked_keys: &[Bytes], caller: &Caller) -> Result<(), Problem>
     let Some(position) = revoked_keys.iter().position(is_own) else { return Ok(()) };
     let problem = "this is the caller's own key: issue another certificate, and use it to revoke this one";
     Err(Reason::AccessInvalid.of(format!("revoked_keys[{position}]"), problem).into())
+}
+
+/// A login as one credential for each of its principals.
+fn shown_login(login: &LoginRecord) -> impl Iterator<Item = v1::Credential> {
+    login.principals().map(|principal| v1::Credential {
+        id: Bytes::copy_from_slice(login.credential().as_bytes()),
+        principal: principal.clone(),
+        public_key: login.public_key.clone(),
+        expires_at: login.expires_at,
+        revoked: false,
+        note: format!("login by a token of {}", login.issuer),
+        signs: false,
+        issuer: login.issuer.clone(),
+    })
 }
