@@ -5,7 +5,6 @@
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
-use futures::future::BoxFuture;
 use quorate_core::{hash::Hash, name::LedgerName, position::TreeSize};
 use quorate_ledger::{block::Request, outcome::RequestOutcome};
 
@@ -17,18 +16,15 @@ use crate::{
     store::state::LedgerView,
 };
 
+#[tonic::async_trait]
 pub trait Backend: Send + Sync + 'static {
     /// Puts a request into a block and waits until that block is applied here. Refused at once if this is
     /// expected to take longer than `patience`.
-    fn submit(
-        &self,
-        request: Request,
-        patience: Duration,
-    ) -> BoxFuture<'_, Result<RequestOutcome, SubmitError>>;
+    async fn submit(&self, request: Request, patience: Duration) -> Result<RequestOutcome, SubmitError>;
 
     /// Waits until the local state includes everything that was acknowledged before the call. Returns the position that a
     /// state must have applied for that.
-    fn read_barrier<'a>(&'a self, preview: Option<Preview<'a>>) -> BoxFuture<'a, Result<LogId, ReadError>>;
+    async fn read_barrier(&self, preview: Option<Preview<'_>>) -> Result<LogId, ReadError>;
 
     /// Starts the certification of a checkpoint that is applied here, and that a read is about to wait for.
     fn prepare_certificate(&self, ledger: &LedgerName, size: TreeSize);
@@ -42,24 +38,24 @@ pub trait Backend: Send + Sync + 'static {
     fn leader_silence(&self) -> Duration;
 
     /// Waits until this checkpoint, which is applied here, has the required cosignatures.
-    fn certified<'a>(
-        &'a self,
-        ledger: &'a LedgerName,
+    async fn certified(
+        &self,
+        ledger: &LedgerName,
         size: TreeSize,
         root: Hash,
         need: Requirement,
         timeout: Duration,
-    ) -> BoxFuture<'a, Result<CosignedNote, CosignatureError>>;
+    ) -> Result<CosignedNote, CosignatureError>;
 
     /// Waits until the checkpoint of size `least`, which is in `view`, or a larger one has the required
     /// cosignatures.
-    fn reach(
+    async fn reach(
         &self,
         view: Arc<LedgerView>,
         least: TreeSize,
         need: Requirement,
         timeout: Duration,
-    ) -> BoxFuture<'_, Result<CosignedView, CosignatureError>>;
+    ) -> Result<CosignedView, CosignatureError>;
 
     /// The largest size of a ledger known in memory to have the required cosignatures; zero if there is none.
     fn newest_meeting(&self, ledger: &LedgerName, need: Requirement) -> TreeSize;
@@ -72,27 +68,27 @@ pub trait Backend: Send + Sync + 'static {
     fn certified_size(&self, ledger: &LedgerName) -> TreeSize;
 
     /// Has a checkpoint of a view certified if its signatures were deferred. Waits only briefly.
-    fn certify_deferred<'a>(&'a self, view: &'a LedgerView, size: TreeSize) -> BoxFuture<'a, ()>;
+    async fn certify_deferred(&self, view: &LedgerView, size: TreeSize);
 
     /// Returns once a larger size of the ledger is certified.
-    fn certified_beyond<'a>(&'a self, ledger: &'a LedgerName, size: TreeSize) -> BoxFuture<'a, ()>;
+    async fn certified_beyond(&self, ledger: &LedgerName, size: TreeSize);
 
     /// The number of cosignatures that make a majority.
     fn majority(&self) -> usize;
 
     /// Has the newest checkpoint of a ledger signed again if its signatures are old, and waits briefly for those in `need`.
-    fn refresh<'a>(&'a self, ledger: &'a LedgerName, need: Requirement) -> BoxFuture<'a, ()>;
+    async fn refresh(&self, ledger: &LedgerName, need: Requirement);
 
     /// Waits until the newest checkpoint of a ledger, which has this size, has the required cosignatures from the
     /// second `since` or later. False if the ledger has grown instead; true also once `timeout` is over.
-    fn cosigned_since<'a>(
-        &'a self,
-        ledger: &'a LedgerName,
+    async fn cosigned_since(
+        &self,
+        ledger: &LedgerName,
         size: TreeSize,
         need: Requirement,
         since: u64,
         timeout: Duration,
-    ) -> BoxFuture<'a, bool>;
+    ) -> bool;
 
     /// The vkey of a ledger's log key.
     fn log_vkey(&self, ledger: &LedgerName) -> String;
@@ -113,19 +109,14 @@ impl NodeBackend {
     }
 }
 
+#[tonic::async_trait]
 impl Backend for NodeBackend {
-    fn submit(
-        &self,
-        request: Request,
-        patience: Duration,
-    ) -> BoxFuture<'_, Result<RequestOutcome, SubmitError>> {
-        Box::pin(
-            async move { during(Stage::Block, pin!(self.sequencer.submit_within(request, patience))).await },
-        )
+    async fn submit(&self, request: Request, patience: Duration) -> Result<RequestOutcome, SubmitError> {
+        during(Stage::Block, pin!(self.sequencer.submit_within(request, patience))).await
     }
 
-    fn read_barrier<'a>(&'a self, preview: Option<Preview<'a>>) -> BoxFuture<'a, Result<LogId, ReadError>> {
-        Box::pin(async move { during(Stage::Barrier, pin!(self.consensus.read_barrier_with(preview))).await })
+    async fn read_barrier(&self, preview: Option<Preview<'_>>) -> Result<LogId, ReadError> {
+        during(Stage::Barrier, pin!(self.consensus.read_barrier_with(preview))).await
     }
 
     fn prepare_certificate(&self, ledger: &LedgerName, size: TreeSize) {
@@ -149,30 +140,26 @@ impl Backend for NodeBackend {
         self.consensus.leader_silence()
     }
 
-    fn certified<'a>(
-        &'a self,
-        ledger: &'a LedgerName,
+    async fn certified(
+        &self,
+        ledger: &LedgerName,
         size: TreeSize,
         root: Hash,
         need: Requirement,
         timeout: Duration,
-    ) -> BoxFuture<'a, Result<CosignedNote, CosignatureError>> {
-        Box::pin(async move {
-            let signed = self.signer.wait_for_cosignatures(ledger, size, root, &need, timeout);
-            during(Stage::Certify, pin!(signed)).await
-        })
+    ) -> Result<CosignedNote, CosignatureError> {
+        let signed = self.signer.wait_for_cosignatures(ledger, size, root, &need, timeout);
+        during(Stage::Certify, pin!(signed)).await
     }
 
-    fn reach(
+    async fn reach(
         &self,
         view: Arc<LedgerView>,
         least: TreeSize,
         need: Requirement,
         timeout: Duration,
-    ) -> BoxFuture<'_, Result<CosignedView, CosignatureError>> {
-        Box::pin(async move {
-            during(Stage::Certify, self.signer.wait_for_cosigned_view(view, least, &need, timeout)).await
-        })
+    ) -> Result<CosignedView, CosignatureError> {
+        during(Stage::Certify, self.signer.wait_for_cosigned_view(view, least, &need, timeout)).await
     }
 
     fn newest_meeting(&self, ledger: &LedgerName, need: Requirement) -> TreeSize {
@@ -190,33 +177,31 @@ impl Backend for NodeBackend {
         self.signer.certified_size(ledger)
     }
 
-    fn certify_deferred<'a>(&'a self, view: &'a LedgerView, size: TreeSize) -> BoxFuture<'a, ()> {
-        Box::pin(during(Stage::Certify, self.signer.certify_deferred(view, size)))
+    async fn certify_deferred(&self, view: &LedgerView, size: TreeSize) {
+        during(Stage::Certify, self.signer.certify_deferred(view, size)).await;
     }
 
-    fn certified_beyond<'a>(&'a self, ledger: &'a LedgerName, size: TreeSize) -> BoxFuture<'a, ()> {
-        Box::pin(self.signer.wait_for_larger_certified(ledger, size))
+    async fn certified_beyond(&self, ledger: &LedgerName, size: TreeSize) {
+        self.signer.wait_for_larger_certified(ledger, size).await;
     }
 
     fn majority(&self) -> usize {
         self.signer.majority()
     }
 
-    fn refresh<'a>(&'a self, ledger: &'a LedgerName, need: Requirement) -> BoxFuture<'a, ()> {
-        Box::pin(during(Stage::Certify, async move { self.signer.refresh(ledger, &need).await }))
+    async fn refresh(&self, ledger: &LedgerName, need: Requirement) {
+        during(Stage::Certify, self.signer.refresh(ledger, &need)).await;
     }
 
-    fn cosigned_since<'a>(
-        &'a self,
-        ledger: &'a LedgerName,
+    async fn cosigned_since(
+        &self,
+        ledger: &LedgerName,
         size: TreeSize,
         need: Requirement,
         since: u64,
         timeout: Duration,
-    ) -> BoxFuture<'a, bool> {
-        Box::pin(
-            async move { self.signer.wait_for_newer_cosignatures(ledger, size, &need, since, timeout).await },
-        )
+    ) -> bool {
+        self.signer.wait_for_newer_cosignatures(ledger, size, &need, since, timeout).await
     }
 
     fn log_vkey(&self, ledger: &LedgerName) -> String {

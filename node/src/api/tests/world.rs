@@ -10,7 +10,6 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use prost::Message;
 use quorate_core::{
     block::BlockKey,
@@ -116,20 +115,19 @@ impl Fake {
     }
 }
 
+#[tonic::async_trait]
 impl Backend for Fake {
-    fn submit(&self, request: Request, _: Duration) -> BoxFuture<'_, Result<RequestOutcome, SubmitError>> {
-        Box::pin(async move {
-            if let Some(error) = self.submit_error.lock().unwrap().clone() {
-                return Err(error);
-            }
-            Ok(self.block(vec![request]).pop().unwrap())
-        })
+    async fn submit(&self, request: Request, _: Duration) -> Result<RequestOutcome, SubmitError> {
+        if let Some(error) = self.submit_error.lock().unwrap().clone() {
+            return Err(error);
+        }
+        Ok(self.block(vec![request]).pop().unwrap())
     }
 
-    fn read_barrier<'a>(&'a self, preview: Option<Preview<'a>>) -> BoxFuture<'a, Result<LogId, ReadError>> {
+    async fn read_barrier(&self, preview: Option<Preview<'_>>) -> Result<LogId, ReadError> {
         self.barriers.fetch_add(1, Ordering::Relaxed);
         if let Some(error) = self.read_error.lock().unwrap().clone() {
-            return Box::pin(async { Err(error) });
+            return Err(error);
         }
         if let Some(preview) = preview {
             preview(consensus::PreviewStep::Take);
@@ -141,7 +139,7 @@ impl Backend for Fake {
         for request in std::mem::take(&mut *self.concurrent.lock().unwrap()) {
             self.block(vec![request]);
         }
-        Box::pin(async move { Ok(position) })
+        Ok(position)
     }
 
     fn prepare_certificate(&self, _: &LedgerName, size: TreeSize) {
@@ -166,51 +164,42 @@ impl Backend for Fake {
         *self.silence.lock().unwrap()
     }
 
-    fn certified<'a>(
-        &'a self,
-        ledger: &'a LedgerName,
+    async fn certified(
+        &self,
+        ledger: &LedgerName,
         size: TreeSize,
         root: Hash,
         need: Requirement,
         _timeout: Duration,
-    ) -> BoxFuture<'a, Result<CosignedNote, CosignatureError>> {
-        Box::pin(async move {
-            let need = need.enough(2);
-            let have = self.signing.load(Ordering::Relaxed);
-            if have < need {
-                return Err(CosignatureError::Timeout { size, have, need, missing: "node 3".to_owned() });
-            }
-            let checkpoint = Checkpoint { origin: origin().ledger(ledger).to_string(), size, root };
-            let time = self.signed_s.load(Ordering::Relaxed);
-            let mut note = SignedNote::new(checkpoint.clone());
-            note.add(self.log_key(ledger).sign(&checkpoint));
-            for key in self.keys.iter().take(have) {
-                note.add(key.cosign(&checkpoint, time).unwrap().to_line());
-            }
-            Ok(CosignedNote { size, root, note: note.to_string().into(), times: vec![time; have] })
-        })
+    ) -> Result<CosignedNote, CosignatureError> {
+        let need = need.enough(2);
+        let have = self.signing.load(Ordering::Relaxed);
+        if have < need {
+            return Err(CosignatureError::Timeout { size, have, need, missing: "node 3".to_owned() });
+        }
+        let checkpoint = Checkpoint { origin: origin().ledger(ledger).to_string(), size, root };
+        let time = self.signed_s.load(Ordering::Relaxed);
+        let mut note = SignedNote::new(checkpoint.clone());
+        note.add(self.log_key(ledger).sign(&checkpoint));
+        for key in self.keys.iter().take(have) {
+            note.add(key.cosign(&checkpoint, time).unwrap().to_line());
+        }
+        Ok(CosignedNote { size, root, note: note.to_string().into(), times: vec![time; have] })
     }
 
-    fn reach(
+    async fn reach(
         &self,
         view: Arc<LedgerView>,
         least: TreeSize,
         need: Requirement,
         _timeout: Duration,
-    ) -> BoxFuture<'_, Result<CosignedView, CosignatureError>> {
-        Box::pin(async move {
-            // Its witnesses sign whatever all three replicas do.
-            let (need, have) = (need.enough(2), self.signing.load(Ordering::Relaxed));
-            if have < need {
-                return Err(CosignatureError::Timeout {
-                    size: least,
-                    have,
-                    need,
-                    missing: "node 3".to_owned(),
-                });
-            }
-            Ok(CosignedView { view, size: least })
-        })
+    ) -> Result<CosignedView, CosignatureError> {
+        // Its witnesses sign whatever all three replicas do.
+        let (need, have) = (need.enough(2), self.signing.load(Ordering::Relaxed));
+        if have < need {
+            return Err(CosignatureError::Timeout { size: least, have, need, missing: "node 3".to_owned() });
+        }
+        Ok(CosignedView { view, size: least })
     }
 
     fn newest_meeting(&self, ledger: &LedgerName, _need: Requirement) -> TreeSize {
@@ -229,38 +218,33 @@ impl Backend for Fake {
         self.state.view().ledger(ledger).filter(|_| enough).map_or(TreeSize::ZERO, |ledger| ledger.size())
     }
 
-    fn certify_deferred<'a>(&'a self, _: &'a LedgerView, _: TreeSize) -> BoxFuture<'a, ()> {
-        Box::pin(async {})
-    }
+    async fn certify_deferred(&self, _: &LedgerView, _: TreeSize) {}
 
-    fn certified_beyond<'a>(&'a self, ledger: &'a LedgerName, size: TreeSize) -> BoxFuture<'a, ()> {
-        Box::pin(async move {
-            while self.certified_size(ledger) <= size {
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
-        })
+    async fn certified_beyond(&self, ledger: &LedgerName, size: TreeSize) {
+        while self.certified_size(ledger) <= size {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
     }
 
     fn majority(&self) -> usize {
         2
     }
 
-    fn refresh<'a>(&'a self, _ledger: &'a LedgerName, _need: Requirement) -> BoxFuture<'a, ()> {
+    async fn refresh(&self, _ledger: &LedgerName, _need: Requirement) {
         let now = self.clock.now().as_secs();
         if now - self.signed_s.load(Ordering::Relaxed) > 10 {
             self.signed_s.store(now, Ordering::Relaxed);
         }
-        Box::pin(async {})
     }
 
-    fn cosigned_since<'a>(
-        &'a self,
-        ledger: &'a LedgerName,
+    async fn cosigned_since(
+        &self,
+        ledger: &LedgerName,
         size: TreeSize,
         _need: Requirement,
         since: u64,
         _timeout: Duration,
-    ) -> BoxFuture<'a, bool> {
+    ) -> bool {
         if let Some(meanwhile) = self.meanwhile.lock().unwrap().take() {
             self.block(vec![meanwhile]);
         }
@@ -268,7 +252,7 @@ impl Backend for Fake {
         if is_head && self.signed_s.fetch_max(since, Ordering::Relaxed) < since {
             self.renewals.fetch_add(1, Ordering::Relaxed);
         }
-        Box::pin(async move { is_head })
+        is_head
     }
 
     fn log_vkey(&self, ledger: &LedgerName) -> String {
