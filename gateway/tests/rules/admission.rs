@@ -9,7 +9,9 @@ use quorate_gateway::{AdmissionConfig, Config, WebhookCredential};
 use quorate_memory::MemoryCluster;
 use quorate_net::tls::files::write_secret;
 use quorate_net::tls::{Credentials, Security, ServerTls};
-use quorate_notary::{Artifact, Artifacts, Claim, Layers, NotarizeOptions, Notary, RegistryImage};
+use quorate_notary::{
+    Artifact, Artifacts, Claim, Layers, NotarizeOptions, Notary, Registries, RegistryImage,
+};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -88,7 +90,8 @@ impl Fixture {
     /// Pushes an image, records this status for it, and returns its reference by digest.
     pub(crate) async fn image(&self, status: &str) -> String {
         let (tag, digest) = self.registry.push(status, status, status);
-        let platforms = RegistryImage::parse(&tag).unwrap().read(&[], Layers::Verify).await.unwrap();
+        let source = RegistryImage::parse(&tag).unwrap();
+        let platforms = Registries::from_environment().read(&source, &[], Layers::Verify).await.unwrap();
         let artifacts = Artifacts::from(platforms);
         match status {
             "trusted" => drop(self.notary.notarize(&artifacts, &NotarizeOptions::default()).await.unwrap()),

@@ -2,7 +2,7 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use quorate_net::tls::Security;
-use quorate_notary::{Artifacts, Claim, Layers, RegistryImage};
+use quorate_notary::{Artifacts, Claim, Layers, Registries, RegistryImage};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
@@ -130,7 +130,8 @@ async fn an_exempt_image_needs_no_approval_but_can_be_withdrawn() {
         let (tag, digest) = registry.push(name, "mesh/proxy", "mesh/proxy");
         fixture.assert_refused(&pod(&format!("{tag}@{digest}")), "\"unknown\"").await;
     }
-    let platforms = RegistryImage::parse(&proxy).unwrap().read(&[], Layers::Skip).await.unwrap();
+    let source = RegistryImage::parse(&proxy).unwrap();
+    let platforms = Registries::from_environment().read(&source, &[], Layers::Skip).await.unwrap();
     drop(fixture.notary.unsupport(&Artifacts::from(platforms), &Claim::default()).await.unwrap());
     fixture.assert_refused(&pod(&proxy), "\"unsupported\"").await;
 }

@@ -16,7 +16,7 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 
 use super::credential::Credential;
-use super::reference::{DOCKER_HUB, Reference, canonical_host};
+use super::reference::{DOCKER_HUB, RegistryImage, canonical_host};
 use super::settings::{Settings, unusable};
 use crate::error::ImageError;
 
@@ -67,13 +67,16 @@ impl PullSecret {
         self.fingerprint
     }
 
-    pub(super) fn credential(&self, image: &Reference) -> Option<Credential> {
+    pub(super) fn credential(&self, image: &RegistryImage) -> Option<Credential> {
         best_match(Some(&self.entries), image)?.credential().ok()?
     }
 }
 
 /// Returns the credential from the first source that has one for the repository.
-pub(super) async fn find(settings: &Settings, image: &Reference) -> Result<Option<Credential>, ImageError> {
+pub(super) async fn find(
+    settings: &Settings,
+    image: &RegistryImage,
+) -> Result<Option<Credential>, ImageError> {
     if let Some(path) = &settings.named_auth_file {
         let file = read(path)?
             .ok_or_else(|| unusable(path, "REGISTRY_AUTH_FILE names it, but it does not exist"))?;
@@ -103,7 +106,7 @@ impl AuthFile {
         &self,
         path: &Path,
         settings: &Settings,
-        image: &Reference,
+        image: &RegistryImage,
     ) -> Result<Option<Credential>, ImageError> {
         let helper = best_match(self.cred_helpers.as_ref(), image).or(self.creds_store.as_ref());
         if let Some(helper) = helper.filter(|name| !name.is_empty()) {
@@ -132,7 +135,7 @@ fn parse(path: &Path, json: &[u8]) -> Result<AuthFile, ImageError> {
 }
 
 /// A key is a host, a URL whose path is ignored, or, for Podman, a host with a namespace. The longest namespace wins.
-fn best_match<'a, T>(entries: Option<&'a BTreeMap<String, T>>, image: &Reference) -> Option<&'a T> {
+fn best_match<'a, T>(entries: Option<&'a BTreeMap<String, T>>, image: &RegistryImage) -> Option<&'a T> {
     let rank = |key: &str| {
         let url = key.strip_prefix("https://").or(key.strip_prefix("http://"));
         let key = url.unwrap_or(key).trim_end_matches('/');
@@ -245,7 +248,7 @@ mod tests {
 
     async fn name_in(settings: &Settings, image: &str) -> Result<Option<String>, String> {
         let found =
-            find(settings, &Reference::parse(image).unwrap()).await.map_err(|error| error.to_string())?;
+            find(settings, &RegistryImage::parse(image).unwrap()).await.map_err(|error| error.to_string())?;
         Ok(found.map(|found| match found {
             Credential::Password { username, .. } => username,
             Credential::IdentityToken(token) | Credential::RegistryToken(token) => token,
@@ -309,7 +312,7 @@ mod tests {
         let auths = json!({"*.r.example": login("any"), "eu.r.example": login("eu")});
         for json in [json!({"auths": auths, "credsStore": "sh"}), auths] {
             let secret = PullSecret::parse(json.to_string().as_bytes()).unwrap();
-            let user = |image| match secret.credential(&Reference::parse(image).unwrap()) {
+            let user = |image| match secret.credential(&RegistryImage::parse(image).unwrap()) {
                 Some(Credential::Password { username, .. }) => username,
                 _ => String::new(),
             };

@@ -17,7 +17,7 @@ use serde_json::Value;
 use super::auth_files::{self, PullSecret};
 use super::connections::{Authorization, Connection};
 use super::credential::Credential;
-use super::reference::Reference;
+use super::reference::RegistryImage;
 use super::route::Route;
 use super::settings::Settings;
 use super::transport::{Reply, Request};
@@ -30,7 +30,7 @@ const MAX_TOKEN: usize = 1 << 20;
 const MAX_PAGES: usize = 50;
 
 pub(super) struct Client<'a> {
-    image: &'a Reference,
+    image: &'a RegistryImage,
     route: Route,
     connection: Arc<Connection>,
     settings: &'a Settings,
@@ -45,7 +45,7 @@ pub(super) struct Client<'a> {
 
 impl<'a> Client<'a> {
     pub(super) fn new(
-        image: &'a Reference,
+        image: &'a RegistryImage,
         route: Route,
         connection: Arc<Connection>,
         settings: &'a Settings,

@@ -8,7 +8,7 @@ use super::super::documents::Manifest;
 use super::auth_files::PullSecret;
 use super::client::next_page;
 use super::mirrors::routes;
-use super::reference::Reference;
+use super::reference::RegistryImage;
 
 /// Reads `input` as a `hosts.toml`, a `registries.conf`, a pull secret, a list of referrers and a `Link` header, each for the image
 /// `r.example/team/app`. Returns whether one of them says something about it.
@@ -16,7 +16,7 @@ use super::reference::Reference;
 /// # Panics
 /// If a mirror's URL has credentials or is not HTTP, or if the temporary directory is unusable.
 pub fn fuzz_registry_documents(input: &[u8]) -> bool {
-    let image = Reference::parse("r.example/team/app").expect("it is a reference");
+    let image = RegistryImage::parse("r.example/team/app").expect("it is a reference");
     let home = tempfile::tempdir().expect("there is a temporary directory");
     let file = home.path().join("r.example/hosts.toml");
     fs::create_dir(home.path().join("r.example")).expect("the directory is writable");

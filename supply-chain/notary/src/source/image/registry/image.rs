@@ -1,6 +1,5 @@
 //! The entry point for reading from registries.
 
-use std::fmt;
 use std::path::PathBuf;
 
 use quorate_core::hash::Hash;
@@ -11,16 +10,12 @@ use super::super::store::Layers;
 use super::auth_files::PullSecret;
 use super::client::Client;
 use super::connections::Connections;
-use super::reference::Reference;
+use super::reference::RegistryImage;
 use super::referrers::{self, Attachments};
 use super::remote::Remote;
 use super::settings::Settings;
 use super::{mirrors, repository};
 use crate::error::{Error, ImageError};
-
-/// A reference to an image in a registry.
-#[derive(Debug, Clone)]
-pub struct RegistryImage(Reference);
 
 /// Reads images, and keeps connections and tokens between calls. Use it within one Tokio runtime.
 ///
@@ -51,7 +46,7 @@ impl Registries {
 
     /// The digest of the manifest or index that the reference names now, according to the registry.
     pub async fn resolve(&self, image: &RegistryImage, secrets: &[PullSecret]) -> Result<Hash, Error> {
-        Ok(self.open(&image.to_string(), &image.0, secrets)?.resolve().await?)
+        Ok(self.open(&image.to_string(), image, secrets)?.resolve().await?)
     }
 
     /// One artifact for each platform. Unless the layers are verified, only the manifest's digest identifies them.
@@ -61,7 +56,7 @@ impl Registries {
         secrets: &[PullSecret],
         layers: Layers,
     ) -> Result<Vec<Artifact>, Error> {
-        Ok(repository::read(&self.open(&image.to_string(), &image.0, secrets)?, layers).await?)
+        Ok(repository::read(&self.open(&image.to_string(), image, secrets)?, layers).await?)
     }
 
     /// The signatures and attestations of an image and of its platforms, as they are stored.
@@ -70,13 +65,13 @@ impl Registries {
         image: &RegistryImage,
         secrets: &[PullSecret],
     ) -> Result<Attachments, Error> {
-        Ok(referrers::attachments(&self.open(&image.to_string(), &image.0, secrets)?).await?)
+        Ok(referrers::attachments(&self.open(&image.to_string(), image, secrets)?).await?)
     }
 
     fn open<'a>(
         &'a self,
         place: &'a str,
-        image: &'a Reference,
+        image: &'a RegistryImage,
         secrets: &[PullSecret],
     ) -> Result<Remote<'a>, ImageError> {
         let mut clients = Vec::new();
@@ -94,48 +89,9 @@ pub(in super::super) fn read(
     reference: &str,
     settings: Settings,
 ) -> Result<Vec<Artifact>, ImageError> {
-    let image = Reference::parse(reference)?;
+    let image = RegistryImage::parse(reference)?;
     let registries = Registries::new(settings);
     let remote = registries.open(place, &image, &[])?;
     let runtime = Builder::new_current_thread().enable_all().build().map_err(|error| remote.failed(error))?;
     runtime.block_on(repository::read(&remote, Layers::Verify))
-}
-
-impl RegistryImage {
-    /// Parses `[HOST[:PORT]/]NAME[:TAG][@sha256:HEX]` by Docker's rules.
-    pub fn parse(reference: &str) -> Result<Self, ImageError> {
-        Reference::parse(reference).map(Self)
-    }
-
-    /// The host and the optional port of its registry.
-    pub fn registry(&self) -> &str {
-        &self.0.registry
-    }
-
-    /// The digest in the reference, if it has one.
-    pub const fn digest(&self) -> Option<Hash> {
-        self.0.digest
-    }
-
-    /// The same repository with this digest, and without a tag.
-    #[must_use]
-    pub fn at(&self, digest: Hash) -> Self {
-        Self(Reference { digest: Some(digest), tag: None, ..self.0.clone() })
-    }
-
-    /// Calls [`Registries::resolve`] on new connections.
-    pub async fn resolve(&self, secrets: &[PullSecret]) -> Result<Hash, Error> {
-        Registries::from_environment().resolve(self, secrets).await
-    }
-
-    /// Calls [`Registries::read`] on new connections.
-    pub async fn read(&self, secrets: &[PullSecret], layers: Layers) -> Result<Vec<Artifact>, Error> {
-        Registries::from_environment().read(self, secrets, layers).await
-    }
-}
-
-impl fmt::Display for RegistryImage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
 }

@@ -36,7 +36,8 @@ pub use auth_files::PullSecret;
 pub(in super::super) use fetch::{download, fetch};
 #[cfg(feature = "fuzzing")]
 pub use fuzz::fuzz_registry_documents;
+pub use image::Registries;
 pub(super) use image::read;
-pub use image::{Registries, RegistryImage};
+pub use reference::RegistryImage;
 pub use referrers::{Attachment, Attachments, Unread};
 pub(super) use settings::Settings;

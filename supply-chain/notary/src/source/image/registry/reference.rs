@@ -10,8 +10,9 @@ use crate::error::ImageError;
 
 pub(super) const DOCKER_HUB: &str = "docker.io";
 
+/// A reference to an image in a registry.
 #[derive(Debug, Clone)]
-pub(super) struct Reference {
+pub struct RegistryImage {
     /// The host and the optional port, as `docker login` takes them.
     pub(super) registry: String,
     /// The root of the registry's API, with the scheme `https`.
@@ -23,9 +24,9 @@ pub(super) struct Reference {
     pub(super) digest: Option<Hash>,
 }
 
-impl Reference {
+impl RegistryImage {
     /// Parses `[HOST[:PORT]/]NAME[:TAG][@sha256:HEX]`.
-    pub(super) fn parse(text: &str) -> Result<Self, ImageError> {
+    pub fn parse(text: &str) -> Result<Self, ImageError> {
         let (name, digest) = match text.split_once('@') {
             None => (text, None),
             // The text is not repeated, because it could be USER:PASSWORD@HOST.
@@ -59,9 +60,25 @@ impl Reference {
         let tag = tag.or(digest.is_none().then_some("latest")).map(str::to_owned);
         Ok(Self { registry, api, repository: format!("{namespace}{repository}"), tag, digest })
     }
+
+    /// The host and the optional port of its registry.
+    pub fn registry(&self) -> &str {
+        &self.registry
+    }
+
+    /// The digest in the reference, if it has one.
+    pub const fn digest(&self) -> Option<Hash> {
+        self.digest
+    }
+
+    /// The same repository with this digest, and without a tag.
+    #[must_use]
+    pub fn at(&self, digest: Hash) -> Self {
+        Self { digest: Some(digest), tag: None, ..self.clone() }
+    }
 }
 
-impl fmt::Display for Reference {
+impl fmt::Display for RegistryImage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.registry, self.repository)?;
         self.tag.iter().try_for_each(|tag| write!(f, ":{tag}"))?;
@@ -104,7 +121,7 @@ mod tests {
             ("Registry/app@DIGEST", "registry/app@DIGEST", "registry"),
             ("r.example:8443/app:1@DIGEST", "r.example:8443/app:1@DIGEST", "r.example:8443"),
         ] {
-            let reference = Reference::parse(&text.replace("DIGEST", &digest)).unwrap();
+            let reference = RegistryImage::parse(&text.replace("DIGEST", &digest)).unwrap();
             assert_eq!(reference.to_string(), resolved.replace("DIGEST", &digest));
             assert_eq!(reference.api.as_str(), format!("https://{api}/v2/"));
         }
@@ -117,7 +134,7 @@ mod tests {
         let others =
             ["r.example/a:", "r.example/a:b/c", "r.example:x/a", "r.example#/a", "a@sha256:12", "../a"];
         for text in paths.into_iter().chain(others).chain(["me:secret@r.example/app"]) {
-            let error = Reference::parse(text).unwrap_err().to_string();
+            let error = RegistryImage::parse(text).unwrap_err().to_string();
             assert!(!error.contains("secret"), "{error}");
         }
     }

@@ -13,7 +13,7 @@ use quorate_core::hash::{Hash, sha256};
 use super::super::documents::parse_digest;
 use super::super::store::Part;
 use super::client::Client;
-use super::reference::Reference;
+use super::reference::RegistryImage;
 use super::transport::Reply;
 use crate::error::ImageError;
 
@@ -25,7 +25,7 @@ const HEDGING_DELAY: Duration = Duration::from_secs(2);
 pub(super) struct Remote<'a> {
     /// The source as it was given.
     pub(super) place: &'a str,
-    pub(super) image: &'a Reference,
+    pub(super) image: &'a RegistryImage,
     clients: Vec<Client<'a>>,
     /// The client that last succeeded. It is asked first, so that a silent mirror delays an operation only once.
     preferred: AtomicUsize,
@@ -37,7 +37,7 @@ pub(super) fn path(part: Part, reference: &str) -> String {
 }
 
 impl<'a> Remote<'a> {
-    pub(super) const fn new(place: &'a str, image: &'a Reference, clients: Vec<Client<'a>>) -> Self {
+    pub(super) const fn new(place: &'a str, image: &'a RegistryImage, clients: Vec<Client<'a>>) -> Self {
         Self { place, image, clients, preferred: AtomicUsize::new(0) }
     }
 

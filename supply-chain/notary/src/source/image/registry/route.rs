@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use reqwest::Url;
 
-use super::reference::{Reference, canonical_host};
+use super::reference::{RegistryImage, canonical_host};
 
 /// A server, and everything that determines how connections to it are made.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,7 +36,7 @@ pub(super) struct Route {
 
 impl Route {
     /// The registry that the reference names.
-    pub(super) fn direct(image: &Reference) -> Self {
+    pub(super) fn direct(image: &RegistryImage) -> Self {
         let server = Server {
             api: image.api.clone(),
             host: image.registry.clone(),
@@ -54,7 +54,7 @@ impl Route {
     }
 
     /// A server that provides the repositories of the reference's registry below `api`, which ends with a slash.
-    pub(super) fn below(mut api: Url, image: &Reference) -> Self {
+    pub(super) fn below(mut api: Url, image: &RegistryImage) -> Self {
         let mut route = Self::direct(image);
         // In `/v2/PROJECT/`, the project is part of the repository's name, and so of a token's scope.
         if let Some(project) = api.path().strip_prefix("/v2/") {
@@ -69,8 +69,8 @@ impl Route {
     }
 
     /// The name under which credentials are looked up. It is the mirror's own, so a mirror never gets those of the registry.
-    pub(super) fn name(&self) -> Reference {
-        Reference {
+    pub(super) fn name(&self) -> RegistryImage {
+        RegistryImage {
             registry: self.server.host.clone(),
             api: self.server.api.clone(),
             repository: self.repository.clone(),

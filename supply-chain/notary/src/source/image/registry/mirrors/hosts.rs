@@ -7,7 +7,7 @@ use reqwest::Url;
 use serde::Deserialize;
 use toml::Spanned;
 
-use super::super::reference::Reference;
+use super::super::reference::RegistryImage;
 use super::super::route::Route;
 use super::super::settings::unusable;
 use super::files::read_toml;
@@ -50,7 +50,7 @@ impl<T> OneOrMany<T> {
 }
 
 /// Returns `None` if the directory does not configure the registry.
-pub(super) fn routes(root: &Path, image: &Reference) -> Result<Option<Vec<Route>>, ImageError> {
+pub(super) fn routes(root: &Path, image: &RegistryImage) -> Result<Option<Vec<Route>>, ImageError> {
     let escaped = image.registry.rsplit_once(':').map(|(host, port)| format!("{host}_{port}_"));
     let names = escaped.into_iter().chain([image.registry.clone(), "_default".to_owned()]);
     let Some(directory) = names.map(|name| root.join(name)).find(|it| it.is_dir()) else { return Ok(None) };
@@ -75,7 +75,7 @@ impl Host {
         &self,
         address: Option<&str>,
         directory: &Path,
-        image: &Reference,
+        image: &RegistryImage,
     ) -> Result<Route, &'static str> {
         let mut route = match address {
             Some(address) => Route::below(self.api(address)?, image),

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 
-use super::super::reference::Reference;
+use super::super::reference::RegistryImage;
 use super::super::route::Route;
 use super::super::settings::{files, unusable};
 use super::files::read_toml;
@@ -48,7 +48,7 @@ enum Pulls {
 }
 
 /// Returns `None` if no prefix matches the repository.
-pub(super) fn routes(main: &Path, image: &Reference) -> Result<Option<Vec<Route>>, ImageError> {
+pub(super) fn routes(main: &Path, image: &RegistryImage) -> Result<Option<Vec<Route>>, ImageError> {
     let name = format!("{}/{}", image.registry, image.repository);
     let mut additions = files(&main.with_added_extension("d"))?;
     additions.retain(|path| path.extension().is_some_and(|extension| extension == "conf"));
@@ -104,8 +104,8 @@ impl Registry {
 }
 
 /// A location must name its host. By Docker's rules, a mistake such as `mirror/app` would mean a stranger's account on Docker Hub.
-fn parse_repository(name: &str) -> Option<Reference> {
+fn parse_repository(name: &str) -> Option<RegistryImage> {
     let (host, _) = name.split_once('/')?;
     let is_host = host == "localhost" || host.contains(['.', ':']);
-    Reference::parse(&format!("{name}:latest")).ok().filter(|_| is_host)
+    RegistryImage::parse(&format!("{name}:latest")).ok().filter(|_| is_host)
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::super::reference::Reference;
+use super::super::reference::RegistryImage;
 use super::super::route::Route;
 use super::routes::routes;
 
@@ -13,7 +13,7 @@ fn select(files: &[(&str, &str)], path: &str, image: &str) -> Result<Vec<String>
         fs::create_dir_all(dir.path().join(name).parent().unwrap()).unwrap();
         fs::write(dir.path().join(name), text).unwrap();
     }
-    let routes = routes(&[dir.path().join(path)], &Reference::parse(image).unwrap());
+    let routes = routes(&[dir.path().join(path)], &RegistryImage::parse(image).unwrap());
     let describe = |route: &Route| {
         let mut words = vec![format!("{}{}", route.server.api, route.repository)];
         words.extend(route.namespace.iter().map(|it| format!("ns={it}")));
