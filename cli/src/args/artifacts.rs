@@ -4,7 +4,7 @@ use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
 use quorate_client::Hash;
-use quorate_notary::{Artifacts, Claim, Keyring, Record, Source};
+use quorate_notary::{Artifacts, Claim, Keyring, Record, Signers, Source};
 
 use crate::error::CliError;
 use crate::output::Output;
@@ -66,15 +66,15 @@ impl ArtifactArgs {
             self.require_signatures(&mut sources)?;
         }
         for source in sources.iter_mut().filter(|_| self.no_signature_check) {
-            if let Source::Repository(place) = source {
-                *source = Source::UncheckedRepository(place.clone());
+            if let Source::Repository(_, signers @ Signers::Unknown) = source {
+                *signers = Signers::Unchecked;
             }
         }
         Ok(Artifacts::hash_with(sources, &self.exclude, &Reporter::new(output)).await?)
     }
 
     fn require_signatures(&self, sources: &mut [Source]) -> Result<(), CliError> {
-        if !sources.iter().any(|source| matches!(source, Source::Repository(_))) {
+        if !sources.iter().any(|source| matches!(source, Source::Repository(..))) {
             return Err(CliError::usage(
                 "--keyring verifies only the metadata of package repositories, and none is named",
                 "name one as apt://DIR or yum://DIR, or omit --keyring",
@@ -82,8 +82,8 @@ impl ArtifactArgs {
         }
         let keyring = Keyring::read(&self.keyring)?;
         for source in sources {
-            if let Source::Repository(place) = source {
-                *source = Source::SignedRepository(place.clone(), keyring.clone());
+            if let Source::Repository(_, signers) = source {
+                *signers = Signers::Keyring(keyring.clone());
             }
         }
         Ok(())

@@ -49,6 +49,6 @@ pub use source::{
     Attachment, Attachments, ImagePlace, Layers, PullSecret, Registries, RegistryImage, Unread,
 };
 #[cfg(feature = "repositories")]
-pub use source::{Keyring, RepositoryPlace};
+pub use source::{Keyring, RepositoryPlace, Signers};
 #[cfg(feature = "fuzzing")]
 pub use source::{fuzz_package_file, fuzz_registry_documents, fuzz_repository_metadata, package_file_seeds};

@@ -11,8 +11,6 @@ use quorate_verdict::{Artifact, Identity, Kind, Package, hash_list};
 use super::digest::{self, Found};
 use super::exclude::Excludes;
 use super::parse::{Source, parse_package};
-#[cfg(feature = "repositories")]
-use super::repository::{RepositoryPlace, Signers};
 use super::unchecked::{Unchecked, uncovered};
 use super::{folder, git};
 use crate::error::{Error, SourceError};
@@ -64,13 +62,10 @@ pub(crate) fn collect(sources: &[Source], excluded: &[String]) -> Result<Collect
             #[cfg(feature = "images")]
             Source::Image(place) => collected.found.extend(place.read()?.into_iter().map(Found::Ready)),
             #[cfg(feature = "repositories")]
-            Source::Repository(place) => collected.repository(place, Signers::Unknown)?,
-            #[cfg(feature = "repositories")]
-            Source::SignedRepository(place, keyring) => {
-                collected.repository(place, Signers::Keyring(keyring))?
+            Source::Repository(place, signers) => {
+                let packages = place.read(signers, &mut collected.warnings)?;
+                collected.found.extend(packages.into_iter().map(Found::Ready));
             }
-            #[cfg(feature = "repositories")]
-            Source::UncheckedRepository(place) => collected.repository(place, Signers::Unchecked)?,
             Source::Package(package) => collected.package(package, None),
             Source::BuiltPackage { package, source } => collected.package(package, Some(source)),
             Source::Components(path) => collected.components(path)?,
@@ -187,13 +182,6 @@ impl Collected {
             self.warnings.push(Notice::UnversionedPackage(artifact.name.clone()));
         }
         self.found.push(Found::Ready(artifact));
-    }
-
-    #[cfg(feature = "repositories")]
-    fn repository(&mut self, place: &RepositoryPlace, signers: Signers<'_>) -> Result<(), Error> {
-        let packages = place.read(signers, &mut self.warnings)?;
-        self.found.extend(packages.into_iter().map(Found::Ready));
-        Ok(())
     }
 
     fn components(&mut self, path: &Path) -> Result<(), Error> {

@@ -30,5 +30,5 @@ pub(crate) use parse::printed_digest;
 #[cfg(feature = "fuzzing")]
 pub use repository::fuzz_repository_metadata;
 #[cfg(feature = "repositories")]
-pub use repository::{Keyring, RepositoryPlace};
+pub use repository::{Keyring, RepositoryPlace, Signers};
 pub use unchecked::Unchecked;

@@ -9,7 +9,7 @@ use super::git;
 #[cfg(feature = "images")]
 use super::image::ImagePlace;
 #[cfg(feature = "repositories")]
-use super::repository::{Keyring, RepositoryPlace};
+use super::repository::{RepositoryPlace, Signers};
 use crate::error::{Error, SourceError};
 use quorate_verdict::Package;
 use quorate_verdict::hash_list;
@@ -38,15 +38,9 @@ pub enum Source {
     /// Container images.
     #[cfg(feature = "images")]
     Image(ImagePlace),
-    /// The packages that an apt or yum repository lists. It must be on this machine, and not be signed.
+    /// The packages that an apt or yum repository lists.
     #[cfg(feature = "repositories")]
-    Repository(RepositoryPlace),
-    /// The same, from metadata that must be signed by a key of the keyring. Reading it needs `gpgv`.
-    #[cfg(feature = "repositories")]
-    SignedRepository(RepositoryPlace, Keyring),
-    /// The same, from any metadata, whose signature is ignored.
-    #[cfg(feature = "repositories")]
-    UncheckedRepository(RepositoryPlace),
+    Repository(RepositoryPlace, Signers),
     /// A package that is identified by its URL.
     Package(Package),
     /// A package whose URL also names its source package, as in `?upstream=openssl`.
@@ -105,9 +99,13 @@ impl Source {
             Some(("dir", path)) => Ok(Self::Folder(path.into())),
             Some(("sbom", path)) => Ok(Self::Components(path.into())),
             #[cfg(feature = "repositories")]
-            Some(("apt", place)) => Ok(Self::Repository(RepositoryPlace::Apt(place.into()))),
+            Some(("apt", place)) => {
+                Ok(Self::Repository(RepositoryPlace::Apt(place.into()), Signers::Unknown))
+            }
             #[cfg(feature = "repositories")]
-            Some(("yum", place)) => Ok(Self::Repository(RepositoryPlace::Yum(place.into()))),
+            Some(("yum", place)) => {
+                Ok(Self::Repository(RepositoryPlace::Yum(place.into()), Signers::Unknown))
+            }
             #[cfg(not(feature = "repositories"))]
             Some(("apt" | "yum", _)) => Err(Error::FeatureDisabled("repositories")),
             #[cfg(feature = "images")]

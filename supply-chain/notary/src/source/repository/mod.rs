@@ -23,5 +23,4 @@ mod yum;
 #[cfg(feature = "fuzzing")]
 pub use fuzz::fuzz_repository_metadata;
 pub use keyring::Keyring;
-pub use place::RepositoryPlace;
-pub(super) use place::Signers;
+pub use place::{RepositoryPlace, Signers};

@@ -18,22 +18,18 @@ pub enum RepositoryPlace {
 }
 
 /// How the metadata of a repository is authenticated.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Signers<'a> {
-    /// The metadata must be signed by one of these keys.
-    Keyring(&'a Keyring),
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Signers {
+    /// The metadata must be signed by one of these keys. Reading it needs `gpgv`.
+    Keyring(Keyring),
     /// No key was given, so the metadata must be on this machine and have no signature.
     Unknown,
-    /// The user vouches for it.
+    /// The user vouches for it, and its signature is ignored.
     Unchecked,
 }
 
 impl RepositoryPlace {
-    pub(crate) fn read(
-        &self,
-        signers: Signers<'_>,
-        notices: &mut Vec<Notice>,
-    ) -> Result<Vec<Artifact>, Error> {
+    pub(crate) fn read(&self, signers: &Signers, notices: &mut Vec<Notice>) -> Result<Vec<Artifact>, Error> {
         let (Self::Apt(text) | Self::Yum(text)) = self;
         let location = Location::parse(text);
         let keyring = match signers {

@@ -42,7 +42,7 @@ fn an_index_must_match_its_release_file_and_a_missing_one_is_reported() {
         let lines: String = paths.iter().map(|path| format!(" {digest} 1 {path}\n")).collect();
         fs::write(suite.path().join("Release"), format!("Suite: s\nSHA256:\n{lines}")).unwrap();
         RepositoryPlace::Apt(suite.path().display().to_string())
-            .read(Signers::Unknown, notices)
+            .read(&Signers::Unknown, notices)
             .map_err(|it| it.to_string())
     };
     fs::create_dir(suite.path().join("amd64")).unwrap();
@@ -67,8 +67,8 @@ fn signed_or_remote_metadata_needs_a_keyring() {
     let yum = RepositoryPlace::Yum(root.path().display().to_string());
     let index = RepositoryPlace::Apt(part.join("Packages").display().to_string());
     let refusal =
-        |place: &RepositoryPlace| place.read(Signers::Unknown, &mut Vec::new()).unwrap_err().to_string();
-    assert_eq!(apt.read(Signers::Unknown, &mut Vec::new()).unwrap().len(), 1);
+        |place: &RepositoryPlace| place.read(&Signers::Unknown, &mut Vec::new()).unwrap_err().to_string();
+    assert_eq!(apt.read(&Signers::Unknown, &mut Vec::new()).unwrap().len(), 1);
     for (place, signature) in [
         (&apt, "dists/stable/InRelease"),
         (&index, "dists/stable/Release.gpg"),
@@ -76,7 +76,7 @@ fn signed_or_remote_metadata_needs_a_keyring() {
     ] {
         fs::write(root.path().join(signature), "any signature").unwrap();
         assert!(refusal(place).ends_with("because it is signed"), "{signature}");
-        assert_eq!(apt.read(Signers::Unchecked, &mut Vec::new()).unwrap().len(), 1);
+        assert_eq!(apt.read(&Signers::Unchecked, &mut Vec::new()).unwrap().len(), 1);
         fs::remove_file(root.path().join(signature)).unwrap();
     }
     // This is decided before any connection is made.
