@@ -73,11 +73,11 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         let options = NotarizeOptions {
             idempotency_key: None,
             claim: args.record.claim(),
-            sbom: None,
+            sboms: args.sbom.clone(),
             receipt_dir: args.receipt_dir.clone(),
             retrust: args.retrust,
         };
-        let recorded = session.notary().notarize_with_sboms(&artifacts, &options, &args.sbom).await?;
+        let recorded = session.notary().notarize(&artifacts, &options).await?;
         if let Some(directory) = &args.receipt_dir {
             membership::save_in(session, directory).await;
         }

@@ -240,7 +240,7 @@ async fn an_untrusted_component_fails_authenticate_and_closes_the_gate() {
     let listed = json!({"bomFormat": "CycloneDX", "components": [{"name": "demo", "purl": component}]});
     std::fs::write(&sbom, listed.to_string()).unwrap();
     let artifacts = Artifacts::from(vec![Artifact::from_hash(sha256(&[b"app"]))]);
-    let options = NotarizeOptions { sbom: Some(sbom.path().to_owned()), ..NotarizeOptions::default() };
+    let options = NotarizeOptions { sboms: vec![sbom.path().to_owned()], ..NotarizeOptions::default() };
     Notary::new(cluster.ledger().await).notarize(&artifacts, &options).await.unwrap();
     let app = json!({"artifacts": named("app")});
     assert_eq!(

@@ -21,7 +21,7 @@ async fn notarize_with(cluster: &MemoryCluster, component: &str) -> String {
     let listed = json!({"bomFormat": "CycloneDX", "components": [{"name": "demo", "purl": component}]});
     std::fs::write(&sbom, listed.to_string()).unwrap();
     let digest = sha256(&[b"app"]);
-    let options = NotarizeOptions { sbom: Some(sbom.path().to_owned()), ..NotarizeOptions::default() };
+    let options = NotarizeOptions { sboms: vec![sbom.path().to_owned()], ..NotarizeOptions::default() };
     let artifacts = Artifacts::from(vec![Artifact::from_hash(digest)]);
     Notary::new(cluster.ledger().await).notarize(&artifacts, &options).await.unwrap();
     format!("sha256:{digest}")

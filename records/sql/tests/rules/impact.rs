@@ -36,7 +36,7 @@ impl Sample {
         fs::write(self.path(name), name).unwrap();
         let sbom = sbom
             .map(|sbom| fs::write(self.path("sbom"), sbom.to_string()).map(|()| self.path("sbom")).unwrap());
-        let options = NotarizeOptions { sbom, ..NotarizeOptions::default() };
+        let options = NotarizeOptions { sboms: Vec::from_iter(sbom), ..NotarizeOptions::default() };
         self.notary().notarize(&self.hash(name).await, &options).await.unwrap();
         self.digest_of(name).await
     }

@@ -66,7 +66,7 @@ impl Sample {
         let artifacts = Artifacts::hash([Source::Path(self.path("app"))]).await.unwrap();
         let sbom =
             Path::new(env!("CARGO_MANIFEST_DIR")).join("../../supply-chain/verdict/tests/sboms/app.cdx.json");
-        let options = NotarizeOptions { sbom: Some(sbom), ..NotarizeOptions::default() };
+        let options = NotarizeOptions { sboms: vec![sbom], ..NotarizeOptions::default() };
         Notary::new(self.ledger.clone()).notarize(&artifacts, &options).await.unwrap();
     }
 

@@ -41,7 +41,7 @@ fn nightly(night: usize, component: &str) -> Value {
 async fn attach(fixture: &Fixture, name: &str, sbom: &Value) {
     let path = fixture.directory.path().join("sbom.json");
     fs::write(&path, sbom.to_string()).unwrap();
-    let options = NotarizeOptions { sbom: Some(path), ..NotarizeOptions::default() };
+    let options = NotarizeOptions { sboms: vec![path], ..NotarizeOptions::default() };
     fixture.notary.notarize(&artifact(name), &options).await.unwrap();
 }
 

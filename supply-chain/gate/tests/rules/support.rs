@@ -100,7 +100,7 @@ impl Fixture {
     pub(crate) fn listing(&self, component: &str) -> NotarizeOptions {
         let path = self.directory.path().join("sbom.json");
         fs::write(&path, sbom(component).to_string()).unwrap();
-        NotarizeOptions { sbom: Some(path), ..NotarizeOptions::default() }
+        NotarizeOptions { sboms: vec![path], ..NotarizeOptions::default() }
     }
 
     pub(crate) async fn notarize_with_sbom(&self, name: &str) {

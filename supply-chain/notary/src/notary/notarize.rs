@@ -53,9 +53,9 @@ fn require_version(artifact: &Artifact) -> Result<(), AdvisoryError> {
 pub struct NotarizeOptions {
     /// The signer and metadata of each record.
     pub claim: Claim,
-    /// An SBOM to store in the ledger and attach to every artifact that is not a component; `-` is standard input.
-    /// It adds to the SBOMs that were attached earlier.
-    pub sbom: Option<PathBuf>,
+    /// SBOMs to store in the ledger and attach to every artifact that is not a component; `-` is standard input.
+    /// They add to those that were attached earlier.
+    pub sboms: Vec<PathBuf>,
     /// A directory in which to save a receipt for each artifact; see [`receipt_file`](crate::receipt_file).
     pub receipt_dir: Option<PathBuf>,
     /// Lifts an untrust or the status unsupported, which is otherwise an error. It needs the right to lift, and does not apply to
@@ -75,21 +75,10 @@ impl Notary {
         artifacts: &Artifacts,
         options: &NotarizeOptions,
     ) -> Result<Recorded, Error> {
-        self.notarize_with_sboms(artifacts, options, &[]).await
-    }
-
-    /// Like [`Notary::notarize`], and attaches these SBOMs besides [`NotarizeOptions::sbom`].
-    pub async fn notarize_with_sboms(
-        &self,
-        artifacts: &Artifacts,
-        options: &NotarizeOptions,
-        sboms: &[PathBuf],
-    ) -> Result<Recorded, Error> {
         let Claim { signer, attributes } = &options.claim;
-        let sboms: Vec<_> = options.sbom.iter().chain(sboms).collect();
         let mut artifacts = artifacts.clone();
         let mut with_sbom = attributes.clone();
-        if !sboms.is_empty() {
+        if !options.sboms.is_empty() {
             // A refusal must leave no SBOM behind.
             let change = Change::Record {
                 status: Status::Trusted,
@@ -97,7 +86,7 @@ impl Notary {
                 retrust: options.retrust,
             };
             self.admit(artifacts.distinct(), &change).await?;
-            with_sbom.extend(self.attach(&sboms, &mut artifacts).await?);
+            with_sbom.extend(self.attach(&options.sboms, &mut artifacts).await?);
         }
         let digests = other_digests_of(artifacts.distinct()).await?;
         let encode = |artifact: &Artifact, previous: Option<Record>| {
@@ -192,7 +181,7 @@ impl Notary {
     /// crash leaves no record without its SBOMs.
     async fn attach(
         &self,
-        paths: &[&PathBuf],
+        paths: &[PathBuf],
         artifacts: &mut Artifacts,
     ) -> Result<Vec<(String, String)>, Error> {
         if artifacts.distinct().iter().all(|artifact| artifact.kind == Kind::Component) {

@@ -85,6 +85,6 @@ impl Fixture {
     }
 
     pub(crate) fn attaching(&self, sbom: &str) -> NotarizeOptions {
-        NotarizeOptions { sbom: Some(self.path(sbom)), ..NotarizeOptions::default() }
+        NotarizeOptions { sboms: vec![self.path(sbom)], ..NotarizeOptions::default() }
     }
 }

@@ -273,9 +273,9 @@ impl World {
     async fn notarize(&self, notary: &Notary, view: View, retrust: bool, sboms: &[Sbom]) -> Attempt {
         let write =
             |sbom: &Sbom| self.files.write(&format!("{sbom:?}.json"), &Key::SbomFile(*sbom).document_bytes());
-        let paths: Vec<_> = sboms.iter().map(write).collect();
-        let options = NotarizeOptions { retrust, ..NotarizeOptions::default() };
-        notary.notarize_with_sboms(&vec![self.files.artifact(view)].into(), &options, &paths).await?;
+        let sboms = sboms.iter().map(write).collect();
+        let options = NotarizeOptions { sboms, retrust, ..NotarizeOptions::default() };
+        notary.notarize(&vec![self.files.artifact(view)].into(), &options).await?;
         Ok(())
     }
 
