@@ -43,7 +43,7 @@ pub use quorate_verdict::{
     PackageRange, RangeError, Record, Review, Sbom, SbomError, Size, Status, StoredFile, TrustedRecord,
     Verdict, authorship, commit, hash_list, rule, shell_word, wrapper,
 };
-pub use source::{Artifacts, ParsedSbom, Source, Unchecked, identify, parse_sbom};
+pub use source::{Artifacts, ParsedSbom, Source, Unchecked, identify, other_digests, parse_sbom};
 #[cfg(feature = "images")]
 pub use source::{
     Attachment, Attachments, ImagePlace, Layers, PullSecret, Registries, RegistryImage, Unread,

@@ -1,7 +1,7 @@
 //! The hash functions over which Sigstore clients sign.
 
 use serde::{Deserialize, Serialize};
-use sha2::digest::DynDigest;
+use sha2::{Digest as _, Sha256, Sha384, Sha512};
 
 /// A hash function, serialised under its name in Sigstore's messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -17,9 +17,6 @@ pub enum HashAlgorithm {
     Sha512,
 }
 
-/// An incremental hash computation.
-pub struct Hasher(Box<dyn DynDigest>);
-
 impl HashAlgorithm {
     /// The length of a digest in bytes.
     pub const fn digest_len(self) -> usize {
@@ -30,31 +27,17 @@ impl HashAlgorithm {
         }
     }
 
-    /// Starts to hash a stream.
-    pub fn hasher(self) -> Hasher {
-        Hasher(match self {
-            Self::Sha256 => Box::new(sha2::Sha256::default()),
-            Self::Sha384 => Box::new(sha2::Sha384::default()),
-            Self::Sha512 => Box::new(sha2::Sha512::default()),
-        })
+    /// The length of a digest in hex digits.
+    pub const fn hex_len(self) -> usize {
+        2 * self.digest_len()
     }
 
     /// Hashes a message.
     pub fn digest(self, message: &[u8]) -> Vec<u8> {
-        let mut hasher = self.hasher();
-        hasher.update(message);
-        hasher.finish()
-    }
-}
-
-impl Hasher {
-    /// Adds the next bytes of the message.
-    pub fn update(&mut self, bytes: &[u8]) {
-        self.0.update(bytes);
-    }
-
-    /// Returns the digest.
-    pub fn finish(self) -> Vec<u8> {
-        self.0.finalize().into()
+        match self {
+            Self::Sha256 => Sha256::digest(message).to_vec(),
+            Self::Sha384 => Sha384::digest(message).to_vec(),
+            Self::Sha512 => Sha512::digest(message).to_vec(),
+        }
     }
 }

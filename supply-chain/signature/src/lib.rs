@@ -10,6 +10,6 @@ mod digest;
 mod public_key;
 mod secret_key;
 
-pub use digest::{HashAlgorithm, Hasher};
+pub use digest::HashAlgorithm;
 pub use public_key::{PublicKey, UnsupportedKey};
 pub use secret_key::{SecretKey, SecretKeyError};

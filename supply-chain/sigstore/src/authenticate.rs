@@ -2,7 +2,9 @@
 
 use quorate_base::time::clock::now;
 use quorate_base::time::rfc3339;
-use quorate_notary::{Artifact, Artifacts, Authentication, Endorsement, Notary, Requirements, Verdict};
+use quorate_notary::{
+    Artifact, Artifacts, Authentication, Endorsement, Notary, Requirements, Verdict, other_digests,
+};
 use quorate_signature::{HashAlgorithm, PublicKey};
 
 use crate::error::Error;
@@ -12,7 +14,6 @@ use crate::format::json::Base64;
 use crate::format::statement::Statement;
 use crate::log::signers::SignerRegistry;
 use crate::log::verify::{Signed, VerifiedBundle};
-use crate::rehash::rehash;
 use crate::signer::credential::Credential;
 use crate::signer::registry::Standing;
 use crate::signer::report::Signer;
@@ -162,13 +163,11 @@ fn covers(signed: &Signed, artifact: &Artifact) -> bool {
         Signed::Statement(statement) => &statement.subjects,
         Signed::Digest(signed) => &[hex::encode(&signed.digest.0)].into(),
     };
-    let mut longer = vec![HashAlgorithm::Sha384, HashAlgorithm::Sha512];
-    longer.retain(|algorithm| subjects.iter().any(|subject| subject.len() == 2 * algorithm.digest_len()));
+    let mut longer = [HashAlgorithm::Sha384, HashAlgorithm::Sha512].map(HashAlgorithm::hex_len).to_vec();
+    longer.retain(|length| subjects.iter().any(|subject| subject.len() == *length));
     artifact.content_digests().any(|digest| subjects.contains(&digest.to_string()))
-        || rehash(artifact, &longer)
-            .into_iter()
-            .flatten()
-            .any(|digest| subjects.contains(&hex::encode(digest)))
+        || other_digests(artifact, &longer)
+            .is_ok_and(|digests| digests.iter().any(|it| subjects.contains(it)))
 }
 
 #[cfg(test)]

@@ -24,7 +24,6 @@ mod exposure;
 mod format;
 mod listing;
 mod log;
-mod rehash;
 mod report;
 mod signer;
 mod trust;

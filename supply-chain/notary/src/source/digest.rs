@@ -74,9 +74,11 @@ pub(super) fn file(path: &Path) -> Result<Artifact, Error> {
     Ok(Artifact { aliases: packages.into_iter().map(Identity::Package).collect(), ..artifact })
 }
 
-/// The digests of a file with these [lengths](OTHER_DIGEST_LENGTHS), in hex. It reads the file once, and fails if its SHA-256 has changed.
-pub(crate) fn other_digests(file: &Artifact, lengths: &[usize]) -> Result<Vec<String>, FileError> {
-    if lengths.is_empty() {
+/// Those of the SHA-1, SHA-384 and SHA-512 of a file that have these lengths in hex. Other artifacts have none.
+///
+/// It reads the file once, and fails if its SHA-256 has changed.
+pub fn other_digests(file: &Artifact, lengths: &[usize]) -> Result<Vec<String>, FileError> {
+    if file.kind != Kind::File || lengths.is_empty() {
         return Ok(Vec::new());
     }
     let read = || {

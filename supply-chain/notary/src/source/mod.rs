@@ -18,7 +18,8 @@ mod zstd;
 
 pub use artifacts::Artifacts;
 pub use collect::{ParsedSbom, identify, parse_sbom};
-pub(crate) use digest::{OTHER_DIGEST_LENGTHS, blocking, other_digests};
+pub use digest::other_digests;
+pub(crate) use digest::{OTHER_DIGEST_LENGTHS, blocking};
 #[cfg(feature = "fuzzing")]
 pub use image::fuzz_registry_documents;
 #[cfg(feature = "images")]

@@ -9,7 +9,7 @@ use std::ops::Range;
 use futures::{StreamExt as _, TryStreamExt as _};
 use quorate_base::time::rfc3339;
 use quorate_client::{LogIndex, Micros, Query, ReadOptions};
-use quorate_notary::Artifact;
+use quorate_notary::{Artifact, other_digests};
 use quorate_signature::HashAlgorithm;
 use serde::{Serialize, Serializer};
 use serde_json::json;
@@ -18,7 +18,6 @@ use super::handle::Log;
 use super::layout::{self, written_once};
 use crate::error::Error;
 use crate::format::entry::Entry;
-use crate::rehash::rehash;
 use crate::signer::credential::SignerId;
 use crate::signer::registry::Signers;
 use crate::signer::report::Signer;
@@ -88,7 +87,8 @@ impl Log {
     ) -> Result<Vec<LoggedEntry>, Error> {
         let mut digests: Vec<Vec<u8>> =
             artifact.content_digests().map(|digest| digest.as_bytes().into()).collect();
-        digests.extend(rehash(artifact, &[HashAlgorithm::Sha384, HashAlgorithm::Sha512])?);
+        let longer = [HashAlgorithm::Sha384, HashAlgorithm::Sha512].map(HashAlgorithm::hex_len);
+        digests.extend(other_digests(artifact, &longer)?.iter().flat_map(hex::decode));
         let mut found = Vec::new();
         for digest in digests {
             found.extend(self.search(&Search::Digest(digest), times.clone()).await?);
