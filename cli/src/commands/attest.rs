@@ -77,7 +77,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
                 NO_KEYS,
             ));
         }
-        let store = Attestations::with_registry(session.ledger.clone(), log.ok()).await?;
+        let store = Attestations::open(session.ledger.clone(), log.ok()).await?;
         let mut selection = Selection::default();
         for (path, documents) in files {
             for document in documents {

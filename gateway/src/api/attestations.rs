@@ -52,7 +52,7 @@ impl Store {
             }
             Err(error) => return Err(Problem::from(error).about("log")),
         };
-        Ok(Self { attestations: Attestations::with_registry(call.ledger.clone(), registry).await?, warning })
+        Ok(Self { attestations: Attestations::open(call.ledger.clone(), registry).await?, warning })
     }
 
     fn row(&self, attestation: &Attestation) -> Json {

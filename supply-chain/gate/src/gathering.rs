@@ -82,7 +82,7 @@ impl Gathering<'_> {
             Some(ledger) => Some(SignerRegistry::open(ledger.clone()).await?),
             None => None,
         };
-        Ok(Some((Attestations::with_registry(self.ledger.clone(), registry.clone()).await?, registry)))
+        Ok(Some((Attestations::open(self.ledger.clone(), registry.clone()).await?, registry)))
     }
 
     async fn support(

@@ -112,13 +112,8 @@ impl Attestation {
 }
 
 impl Attestations {
-    /// Reads the signers of `log`. Without a log, every signer is unregistered.
-    pub async fn open(ledger: Ledger, log: Option<Log>) -> Result<Self, Error> {
-        Self::with_registry(ledger, log.map(SignerRegistry::from)).await
-    }
-
-    /// Like [`Self::open`], for signers that need not have a log.
-    pub async fn with_registry(ledger: Ledger, registry: Option<SignerRegistry>) -> Result<Self, Error> {
+    /// Reads the signers of `registry`. Without one, every signer is unregistered.
+    pub async fn open(ledger: Ledger, registry: Option<SignerRegistry>) -> Result<Self, Error> {
         let signers = match &registry {
             Some(registry) => registry.signers().await?,
             None => Signers::default(),

@@ -34,12 +34,6 @@ impl CheckedBundle {
     }
 }
 
-impl From<VerifiedBundle> for CheckedBundle {
-    fn from(VerifiedBundle { entry, signed }: VerifiedBundle) -> Self {
-        Self { signed, signers: entry.signers, name: format!("log entry {}", entry.index) }
-    }
-}
-
 impl SignerRegistry {
     /// Verifies a bundle against the log if it has an entry there, and otherwise against the trusted roots of its signer's rules.
     ///
@@ -49,7 +43,11 @@ impl SignerRegistry {
         if let Some(log) = self.log() {
             match log.verify_bundle(bundle).await {
                 Err(error @ Error::NotLogged(_)) => not_logged = format!("{error}, and "),
-                verified => return verified.map(CheckedBundle::from),
+                verified => {
+                    let VerifiedBundle { entry, signed } = verified?;
+                    let name = format!("log entry {}", entry.index);
+                    return Ok(CheckedBundle { signed, signers: entry.signers, name });
+                }
             }
         }
         let signers = self.signers().await?;
@@ -112,10 +110,9 @@ pub async fn authenticate(
     notary: &Notary,
     artifacts: &Artifacts,
     requirements: &Requirements,
-    bundles: &[impl Clone + Into<CheckedBundle>],
+    bundles: &[CheckedBundle],
     signers: &[String],
 ) -> Result<Authentication, Error> {
-    let bundles: Vec<CheckedBundle> = bundles.iter().cloned().map(Into::into).collect();
     let endorse = |artifact: &Artifact| {
         let covering = bundles.iter().filter(|bundle| covers(&bundle.signed, artifact));
         let all: Vec<_> = covering.map(|bundle| endorsement(bundle, signers)).collect();

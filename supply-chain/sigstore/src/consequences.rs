@@ -65,7 +65,7 @@ impl SignerRegistry {
                 log.search(&search, signers.untrusted_from(signer)..Micros::new(u64::MAX)).await?;
             found.is_known = is_known || !log.search_page(&search, u64::MAX, 1).await?.is_empty();
         }
-        let store = Attestations::with_registry(ledger.clone(), Some(self.clone())).await?;
+        let store = Attestations::open(ledger.clone(), Some(self.clone())).await?;
         match store.exposure(signer, &found.entries).await {
             Ok(exposure) => {
                 let warning =

@@ -24,10 +24,10 @@ pub(crate) fn targets() -> [Target; 5] {
 /// No mutation proves another time or another signer.
 fn is_proven(root: &TrustedRoot, bundle: &Bundle) -> bool {
     let Ok(proof) = root.verify(bundle, &[]) else { return false };
-    for time in [proof.earliest(), proof.latest()] {
+    for time in [proof.earliest, proof.latest] {
         assert!(matches!(time.as_secs(), 1_700_000_000 | 1_700_000_005));
     }
-    assert_eq!(proof.credential().identity(), Some("dev@example.org"));
+    assert_eq!(proof.credential.identity(), Some("dev@example.org"));
     true
 }
 

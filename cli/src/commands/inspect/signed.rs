@@ -45,7 +45,7 @@ impl Signed {
                     let Some(log) = registry.as_ref().and_then(SignerRegistry::log) else { break };
                     found.signatures.extend(log.search(&search, times.clone()).await?);
                 }
-                let store = Attestations::with_registry(session.ledger.clone(), registry).await?;
+                let store = Attestations::open(session.ledger.clone(), registry).await?;
                 let add = |listed| {
                     if saved.is_ok() {
                         saved = found.add(listed, save_to);

@@ -23,7 +23,8 @@ const SIGNED_AFTER_CLOSING: Error = Error::Unverified(
 /// A bundle whose signature is valid and whose entry the cluster has certified. Its signer may still be untrusted.
 #[derive(Debug, Clone)]
 pub struct VerifiedBundle {
-    pub(crate) entry: LoggedEntry,
+    /// The bundle's entry in the log.
+    pub entry: LoggedEntry,
     pub(crate) signed: Signed,
 }
 
@@ -31,13 +32,6 @@ pub struct VerifiedBundle {
 pub(crate) enum Signed {
     Digest(Digest),
     Statement(Statement),
-}
-
-impl VerifiedBundle {
-    /// The bundle's entry in the log.
-    pub const fn entry(&self) -> &LoggedEntry {
-        &self.entry
-    }
 }
 
 impl Log {

@@ -108,7 +108,7 @@ impl Signers {
         let mut latest = None;
         for root in self.roots.parse(id) {
             match root.and_then(|root| root.verify(bundle, std::slice::from_ref(credential.key()))) {
-                Ok(proof) => latest = latest.max(Some(proof.latest())),
+                Ok(proof) => latest = latest.max(Some(proof.latest)),
                 Err(error) => problems.push(error.to_string()),
             }
         }

@@ -20,27 +20,14 @@ const MAX_EVIDENCE: usize = 10;
 /// Its times are upper bounds: the signature existed by then. Anyone can have an old signature timestamped or logged again, and can
 /// remove evidence from a bundle.
 #[derive(Debug, Clone)]
+#[non_exhaustive]
 pub struct Proof {
-    credential: Credential,
-    earliest: Micros,
-    latest: Micros,
-}
-
-impl Proof {
     /// The key or certificate that made the signature.
-    pub const fn credential(&self) -> &Credential {
-        &self.credential
-    }
-
+    pub credential: Credential,
     /// The earliest time that a log or a timestamp authority has signed.
-    pub const fn earliest(&self) -> Micros {
-        self.earliest
-    }
-
+    pub earliest: Micros,
     /// The latest such time.
-    pub const fn latest(&self) -> Micros {
-        self.latest
-    }
+    pub latest: Micros,
 }
 
 impl TrustedRoot {

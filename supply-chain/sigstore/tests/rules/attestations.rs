@@ -12,7 +12,8 @@ fn document(text: impl ToString) -> Document {
 #[tokio::test]
 async fn a_signed_attestation_needs_a_registered_or_given_key() {
     let fixture = Fixture::new().await;
-    let store = Attestations::open(fixture.cluster.ledger().await, Some(fixture.log.clone())).await.unwrap();
+    let store =
+        Attestations::open(fixture.cluster.ledger().await, Some(fixture.log.clone().into())).await.unwrap();
     let subjects = ["a".repeat(64)];
     let stranger = Key::generate();
     let registered = document(fixture.release.envelope(&statement(&subjects)));

@@ -69,7 +69,7 @@ fn the_responses_of_github_npm_and_pypi_become_bundles() {
         let converted: Value = serde_json::from_slice(documents[0].bytes()).unwrap();
         assert_eq!(converted["dsseEnvelope"], first["dsseEnvelope"]);
         for bundle in documents.iter().map(stored).chain(bundles) {
-            assert_eq!(root.verify(&bundle, &[]).unwrap().latest().as_secs(), AT);
+            assert_eq!(root.verify(&bundle, &[]).unwrap().latest.as_secs(), AT);
         }
     }
 }
@@ -121,7 +121,7 @@ fn a_signature_in_a_registry_names_the_image_in_its_payload() {
     let bundle = |payload: &str| Bundle::from_layer(SIMPLE_SIGNING, payload.as_bytes(), &annotations);
 
     assert_eq!(bundle(&payload).unwrap().signed_image(), Some(image));
-    assert_eq!(root.verify(&bundle(&payload).unwrap(), &[]).unwrap().latest().as_secs(), AT);
+    assert_eq!(root.verify(&bundle(&payload).unwrap(), &[]).unwrap().latest.as_secs(), AT);
     assert!(Document::from_layer(SIMPLE_SIGNING, payload.as_bytes(), &annotations).unwrap().is_none());
     let other_image = payload.replace(&image.to_string(), &"0".repeat(64));
     assert!(root.verify(&bundle(&other_image).unwrap(), &[]).is_err());
@@ -140,7 +140,7 @@ fn an_attestation_in_a_registry_keeps_the_bytes_that_were_logged_and_timestamped
     annotations.insert("dev.sigstore.cosign/rfc3161timestamp".to_owned(), stamp.to_string());
     let document = Document::from_layer(ENVELOPE, layer.as_bytes(), &annotations).unwrap().unwrap();
     let proof = root.verify(&stored(&document), &[]).unwrap();
-    assert_eq!([proof.earliest().as_secs(), proof.latest().as_secs()], [AT, AT + 5]);
+    assert_eq!([proof.earliest.as_secs(), proof.latest.as_secs()], [AT, AT + 5]);
 
     let bundle = instance.logged(&signature);
     let (media_type, layer) = (bundle["mediaType"].as_str().unwrap(), bundle.to_string());

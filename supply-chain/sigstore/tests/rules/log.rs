@@ -8,7 +8,7 @@ use quorate_core::hash::{leaf_hash, sha256};
 use quorate_core::note::{NoteSignature, SignedNote};
 use quorate_core::tree::Frontier;
 use quorate_notary::{Artifact, Artifacts, Claim, Notary, Requirements, Verdict};
-use quorate_sigstore::{Error, Rule, Search, Sequencer, Submission, authenticate};
+use quorate_sigstore::{Error, Rule, Search, Sequencer, SignerRegistry, Submission, authenticate};
 
 use crate::support::{ALL_TIMES, Fixture, Key, by_digest, parse_bundle, replay};
 
@@ -141,8 +141,9 @@ async fn a_bundle_authenticates_its_artifact_until_that_or_its_signer_is_untrust
     let notary = Notary::new(fixture.cluster.ledger().await);
     let artifacts = |message: &str| Artifacts::from(vec![Artifact::from_hash(sha256(&[message.as_bytes()]))]);
     let bundle = fixture.release.sign_blob(&sequencer, "app").await;
+    let registry = SignerRegistry::from(fixture.log.clone());
     let verdict = async |message, signer: &str| {
-        let bundles = [fixture.log.verify_bundle(&parse_bundle(&bundle)).await.unwrap()];
+        let bundles = [registry.verify_bundle(&parse_bundle(&bundle)).await.unwrap()];
         let (artifacts, requirements) = (artifacts(message), Requirements::default());
         let result = authenticate(&notary, &artifacts, &requirements, &bundles, &[signer.to_owned()]).await;
         result.unwrap().findings[0].assessment.verdict

@@ -58,7 +58,7 @@ impl Consumer {
     }
 
     async fn attestations(&self) -> Attestations {
-        Attestations::with_registry(self.cluster.ledger().await, Some(self.registry.clone())).await.unwrap()
+        Attestations::open(self.cluster.ledger().await, Some(self.registry.clone())).await.unwrap()
     }
 
     pub(crate) async fn store(&self, bundle: &Value) {
@@ -293,7 +293,7 @@ async fn an_untrust_resolves_entries_to_artifacts_and_names_what_it_cannot() {
     let recorded = vec![Artifact::from_hash(sha256(&[b"recorded"]))].into();
     Notary::new(ledger.clone()).notarize(&recorded, &NotarizeOptions::default()).await.unwrap();
     fixture.log.change_signers(|it| it.untrust(&key.id(), Micros::new(0))).await.unwrap();
-    let store = Attestations::open(ledger.clone(), Some(fixture.log.clone())).await.unwrap();
+    let store = Attestations::open(ledger.clone(), Some(fixture.log.clone().into())).await.unwrap();
     let stranger = support::Key::generate();
     let mut hashes = Vec::new();
     for (by, name) in [(key, "deleted"), (key, "attested"), (key, "unlogged"), (&stranger, "unrelated")] {

@@ -74,7 +74,8 @@ async fn logged_at(fixture: &Fixture, envelope: &Value, submission: Submission) 
         "dsseEnvelope": envelope,
     });
     let document = Document::parse_all(bundle.to_string().into()).unwrap().remove(0);
-    let store = Attestations::open(fixture.cluster.ledger().await, Some(fixture.log.clone())).await.unwrap();
+    let store =
+        Attestations::open(fixture.cluster.ledger().await, Some(fixture.log.clone().into())).await.unwrap();
     store.verify(document, &[]).await.unwrap().logged_at.unwrap()
 }
 

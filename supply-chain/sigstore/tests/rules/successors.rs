@@ -58,7 +58,7 @@ impl Fixture {
     }
 
     async fn verify(&self, bundle: &Value) -> Result<u64, Error> {
-        self.log.verify_bundle(&parse_bundle(bundle)).await.map(|verified| verified.entry().index)
+        self.log.verify_bundle(&parse_bundle(bundle)).await.map(|verified| verified.entry.index)
     }
 
     /// Why a sequencer signs neither an entry nor a checkpoint.
@@ -204,7 +204,8 @@ async fn an_attestation_whose_entry_was_lost_counts_as_never_logged() {
         "dsseEnvelope": envelope,
     });
     for (fixture, is_lost) in [(original, false), (restored, true)] {
-        let store = Attestations::open(fixture.cluster.ledger().await, Some(fixture.log)).await.unwrap();
+        let store =
+            Attestations::open(fixture.cluster.ledger().await, Some(fixture.log.into())).await.unwrap();
         let document = Document::parse_all(bundle.to_string().into()).unwrap().remove(0);
         let attestation = store.verify(document, &[]).await.unwrap();
         assert_eq!((attestation.is_entry_lost, attestation.logged_at.is_none()), (is_lost, is_lost));

@@ -27,7 +27,7 @@ fn verify(root: &Value, bundle: &Value) -> Result<Proof, Error> {
 #[track_caller]
 fn times(root: &Value, bundle: &Value) -> [u64; 2] {
     let proof = verify(root, bundle).unwrap();
-    [proof.earliest().as_secs(), proof.latest().as_secs()]
+    [proof.earliest.as_secs(), proof.latest.as_secs()]
 }
 
 #[track_caller]
