@@ -1,9 +1,11 @@
-//! Why a gateway cannot start.
+//! Why a gateway or a console cannot start.
 
+use quorate_cluster::node_client::NodeClientError;
+use quorate_config::cluster::ClusterError;
 use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_net::tls::{ListenError, TlsError};
 
-/// The gateway cannot start.
+/// The server did not start. Errors in single requests go to their senders instead.
 #[derive(Debug, thiserror::Error)]
 pub enum GatewayError {
     #[error(transparent)]
@@ -18,6 +20,12 @@ pub enum GatewayError {
     Metrics(#[from] metrics_exporter_prometheus::BuildError),
     #[error("{0}")]
     Kubernetes(String),
+    #[error(transparent)]
+    ClusterFile(#[from] ClusterError),
+    #[error(transparent)]
+    NodeFiles(#[from] NodeClientError),
+    #[error("the operating system gives no random bytes: {0}")]
+    Random(getrandom::Error),
 }
 
 impl Diagnose for GatewayError {
@@ -25,9 +33,8 @@ impl Diagnose for GatewayError {
         match self {
             Self::Client(error) => error.diagnose(),
             Self::Log(error) => error.diagnose(),
-            Self::Listen(_) | Self::Tls(_) | Self::Metrics(_) | Self::Kubernetes(_) => {
-                Kind::Failed.diagnosis()
-            }
+            Self::NodeFiles(error) => error.diagnose(),
+            _ => Kind::Failed.diagnosis(),
         }
     }
 }

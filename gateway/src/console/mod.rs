@@ -14,7 +14,6 @@
 //! | `POST impact` | what an advisory or a package affects, from the user's copy of the ledger; not on nodes or gateways |
 //! | `POST session` | signs in with the key or token in the body, or out without one; not on nodes or gateways |
 
-mod error;
 pub(crate) mod guard;
 mod host;
 mod impact;
@@ -24,7 +23,6 @@ pub(crate) mod public;
 pub(crate) mod server;
 mod user;
 
-pub use error::ConsoleError;
 pub use node::serve_for_node;
 pub use page::{IS_BUILT, single_file};
 pub use user::serve_for_user;

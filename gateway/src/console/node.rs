@@ -16,10 +16,10 @@ use quorate_core::name::LedgerName;
 use quorate_proto::v1;
 use serde_json::json;
 
-use super::error::ConsoleError;
 use super::guard::Guard;
 use super::host::{Host, Refusal};
 use super::server;
+use crate::error::GatewayError;
 
 /// How long a replica may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -46,7 +46,7 @@ pub async fn serve_for_node(
     console: &Console,
     owners_policy: Option<Policy>,
     is_public: fn(&str) -> bool,
-) -> Result<SocketAddr, ConsoleError> {
+) -> Result<SocketAddr, GatewayError> {
     let cluster = Cluster::load(&config.node.cluster_file)?;
     let system = LedgerName::system();
     let log_key = log_key_of_node(config, &cluster, &system)?;

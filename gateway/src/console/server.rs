@@ -20,11 +20,11 @@ use quorate_net::tls::{self, Limits, Security};
 use serde_json::json;
 use tokio::sync::Semaphore;
 
-use super::error::ConsoleError;
 use super::guard::Guard;
 use super::host::{FILE_ROUTE, Host, Refusal};
 use super::page::{FILES, File, security_policy};
 use crate::budget::Budget;
+use crate::error::GatewayError;
 use crate::web::{self, JSON, RouterExt as _, TEXT, response};
 
 const CALL_PREFIX: &str = "/console/relay/";
@@ -49,7 +49,7 @@ pub(crate) async fn spawn(
     address: SocketAddr,
     guard: Guard,
     host: impl Host,
-) -> Result<SocketAddr, ConsoleError> {
+) -> Result<SocketAddr, GatewayError> {
     let limits = Limits { connections: CONNECTIONS, ..Limits::default() };
     let port = tls::listen("console", &address.to_string(), Security::Plaintext, limits).await?;
     let deadlines = Deadlines { answer: ANSWER_WITHIN, ..Deadlines::default() };

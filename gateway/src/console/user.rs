@@ -14,11 +14,11 @@ use quorate_core::system::access::{ANONYMOUS, CredentialRecord, credential_key};
 use serde_json::json;
 use tokio::sync::watch;
 
-use super::error::ConsoleError;
 use super::guard::Guard;
 use super::host::{FILE_ROUTE, Host, Refusal};
 use super::impact::Searches;
 use super::server;
+use crate::error::GatewayError;
 
 struct User {
     /// Hashes are compared, so the time that it takes tells nothing about the secret.
@@ -37,9 +37,9 @@ pub async fn serve_for_user(
     builder: ClientBuilder,
     port: u16,
     ledger: Option<LedgerName>,
-) -> Result<String, ConsoleError> {
+) -> Result<String, GatewayError> {
     let mut secret = [0; 16];
-    getrandom::fill(&mut secret).map_err(ConsoleError::Random)?;
+    getrandom::fill(&mut secret).map_err(GatewayError::Random)?;
     let secret = hex::encode(secret);
     let client = builder.clone().build()?;
     let user = User {
