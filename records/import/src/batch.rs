@@ -19,7 +19,7 @@ use crate::blocking;
 use crate::error::Error;
 use crate::event::Observer;
 use crate::limit::{self, LARGER_CLUSTER};
-use crate::source::{Entry, Reader, Survey, Unit, ledger_key};
+use crate::source::{Entry, Opened, Survey, Unit, ledger_key};
 
 const AHEAD: usize = 3;
 /// Most writes in a batch: a history adds two of its own.
@@ -40,7 +40,7 @@ pub(crate) const OTHER_SOURCE: &str = "if this is another source, give it its ow
 /// An import that is under way.
 pub(crate) struct Job<'a> {
     pub(crate) ledger: &'a Ledger,
-    pub(crate) source: &'a Arc<dyn Reader>,
+    pub(crate) source: &'a Arc<Opened>,
     pub(crate) prefix: &'a str,
     pub(crate) dry_run: bool,
     /// The largest value that may be written.
@@ -100,13 +100,13 @@ impl Job<'_> {
     pub(crate) fn batches(&self, after: Option<Position>) -> Batches {
         let (sender, receiver) = mpsc::channel(AHEAD);
         let (source, prefix) = (Arc::clone(self.source), self.prefix.to_owned());
-        let (max_value, is_chained) = (self.max_value, source.mode().is_chained());
+        let (max_value, is_chained) = (self.max_value, source.mode.is_chained());
         let reader = blocking::spawn(move || {
-            let survey = source.survey();
+            let survey = &source.survey;
             let from = after.as_ref().map_or(survey.first, |after| after.unit);
             let mut cutter =
                 Cutter { survey, prefix, max_value, is_chained, after, sender, open: Open::default() };
-            source.read(from, &mut |unit| cutter.take(unit))?;
+            source.reader.read(from, &mut |unit| cutter.take(unit))?;
             cutter.send()
         });
         Batches { receiver, reader }
@@ -147,7 +147,7 @@ impl Job<'_> {
                 if field.ends_with(".value") =>
             {
                 Error::rejected(
-                    format!("{}, key {}: {message}", self.source.survey().unit(unit), display::key(key)),
+                    format!("{}, key {}: {message}", self.source.survey.unit(unit), display::key(key)),
                     LARGER_CLUSTER,
                 )
             }

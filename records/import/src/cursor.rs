@@ -37,7 +37,7 @@ pub(crate) async fn name(job: &Job<'_>, identity: &Identity) -> Result<String, E
         Identity::Table { stem, first_value, hashed_name } => (stem, first_value, hashed_name),
     };
     // Listing the cursors keeps the hash of the first row out of the request.
-    let cursors = Query::Prefix(key(&format!("{}/", job.source.survey().kind)).into());
+    let cursors = Query::Prefix(key(&format!("{}/", job.source.survey.kind)).into());
     let cursors = job.ledger.scan(cursors, ReadOptions::new()).keys_only().with_absent().all().await?;
     if cursors.iter().any(|cursor| cursor.key == key(hashed_name).as_ref()) {
         (job.observer)(Event::Hint(&format!(
@@ -66,7 +66,7 @@ pub(crate) async fn name(job: &Job<'_>, identity: &Identity) -> Result<String, E
 pub(crate) async fn read(job: &Job<'_>, key: &Key) -> Result<Option<(Cursor, Revision)>, Error> {
     let read = job.ledger.get(key, ReadOptions::new()).await?;
     let Some(revision) = read.written.map(|written| written.revision) else { return Ok(None) };
-    let is_table = !job.source.mode().is_chained();
+    let is_table = !job.source.mode.is_chained();
     if is_table && matches!(read.state, KeyState::Erased { .. }) {
         // Erasure by age also reaches cursors. The log still shows which rows were written with this one.
         let rows = imported::compare(job, key, revision).await?;
@@ -90,7 +90,7 @@ pub(crate) async fn read(job: &Job<'_>, key: &Key) -> Result<Option<(Cursor, Rev
             "give the same prefix to continue, or a --name to import it a second time",
         ));
     }
-    let survey = job.source.survey();
+    let survey = &job.source.survey;
     if survey.last < cursor.position.unit {
         let (last, imported) = (survey.unit(survey.last), survey.unit(cursor.position.unit));
         let message = format!("the source ends with {last}, and is already imported up to {imported}");

@@ -28,7 +28,7 @@ const BYTES: usize = 2 << 20;
 
 /// Deletes the documents of the tables that are dropped at the end of the source.
 pub(crate) async fn delete(job: &Job<'_>, cursor: &Key, tally: &mut Tally) -> Result<(), Error> {
-    let Some(amendments) = job.source.amendments() else { return Ok(()) };
+    let Some(amendments) = &job.source.amendments else { return Ok(()) };
     let names = amendments.tables.iter().filter_map(|(_, change)| match change {
         TableChange::Drop { name } => Some(name),
         TableChange::Undrop { .. } => None,
@@ -80,7 +80,7 @@ async fn delete_table(
 /// Restores the documents of undropped tables. This comes before the new blocks, which may update or delete them.
 #[expect(clippy::disallowed_methods, reason = "the keys come from the source")]
 pub(crate) async fn restore(job: &Job<'_>, cursor: &Key, tally: &mut Tally) -> Result<(), Error> {
-    let Some(amendments) = job.source.amendments().filter(|_| !job.dry_run) else { return Ok(()) };
+    let Some(amendments) = job.source.amendments.as_ref().filter(|_| !job.dry_run) else { return Ok(()) };
     if !amendments.tables.iter().any(|(_, change)| matches!(change, TableChange::Undrop { .. })) {
         return Ok(());
     }

@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use prost::Message as _;
+use quorate_base::time::clock;
 use quorate_client::files::read_text;
 use quorate_client::{Hash, Micros, PutOptions};
 pub use reqwest::Url;
@@ -32,8 +33,7 @@ use self::wire::{
 };
 use crate::error::Error;
 use crate::event::{Event, Observer};
-use crate::source::{Entry, Identity, Mode, Reader, Sink, Survey, Unit};
-use quorate_base::time::clock;
+use crate::source::{Entry, Identity, Mode, Opened, Reader, Sink, Survey, Unit};
 
 /// Most transactions that immudb sends at once.
 const MAX_PAGE: u32 = 1_000;
@@ -59,12 +59,11 @@ pub struct Options {
 pub(crate) struct Database {
     connection: Connection,
     state: State,
-    survey: Survey,
-    mode: Mode,
+    first: u64,
 }
 
 impl Database {
-    pub(crate) fn open(options: &Options, observer: Observer<'_>) -> Result<Self, Error> {
+    pub(crate) fn open(options: &Options, observer: Observer<'_>) -> Result<Opened, Error> {
         let key = options.public_key.as_deref().map(public_key).transpose()?;
         let Server { database, address, username, .. } = &options.server;
         observer(Event::Hint(&format!("connecting to the database {database} at {address} as {username}")));
@@ -85,14 +84,14 @@ impl Database {
             unverified: 0,
         };
         let mode = Mode::History(Identity::Chained { name: format!("immudb/{}", options.server.database) });
-        let database = Self { connection, state, survey, mode };
+        let database = Self { connection, state, first: survey.first };
         database.check_state(options, key.as_deref()).inspect_err(|_| database.close())?;
         if key.is_none() && options.state.is_none() {
             observer(Event::Hint(
                 "the state of immudb is taken as the server reports it; --public-key and --state check it",
             ));
         }
-        Ok(database)
+        Ok(Opened { survey, mode, amendments: None, doubt: None, reader: Box::new(database) })
     }
 
     fn check_state(&self, options: &Options, key: Option<&[u8]>) -> Result<(), Error> {
@@ -147,16 +146,8 @@ impl Database {
 }
 
 impl Reader for Database {
-    fn survey(&self) -> &Survey {
-        &self.survey
-    }
-
-    fn mode(&self) -> &Mode {
-        &self.mode
-    }
-
     fn read(&self, from: u64, sink: Sink<'_>) -> Result<(), Error> {
-        let (mut next, mut size, mut previous) = (from.max(self.survey.first), 1, None);
+        let (mut next, mut size, mut previous) = (from.max(self.first), 1, None);
         while next <= self.state.tx {
             let limit = u32::try_from(self.state.tx - next + 1).map_or(size, |left| left.min(size));
             let page = match self.page(next, limit) {

@@ -26,11 +26,10 @@ use self::export::{COPY_AGAIN, DataFile, Export, Part};
 use self::flaw::Flaw;
 use self::hash::Tree;
 use self::notes::Notes;
-use crate::amendments::Amendments;
 use crate::error::Error;
 use crate::event::{Event, Observer};
 use crate::limit::{self, LARGER_CLUSTER};
-use crate::source::{Entry, Identity, Mode, Reader, Sink, Survey, Target, Unit, ledger_key};
+use crate::source::{Entry, Identity, Mode, Opened, Reader, Sink, Survey, Target, Unit, ledger_key};
 
 /// A journal export to import.
 #[derive(Debug, Clone)]
@@ -51,13 +50,14 @@ pub(crate) struct Journal {
     /// The hash of each file when it was checked.
     checked: BTreeMap<String, Hash>,
     redacted: Redacted,
-    amendments: Amendments,
-    survey: Survey,
-    mode: Mode,
 }
 
 impl Journal {
-    pub(crate) fn open(options: &Options, target: Target<'_>, observer: Observer<'_>) -> Result<Self, Error> {
+    pub(crate) fn open(
+        options: &Options,
+        target: Target<'_>,
+        observer: Observer<'_>,
+    ) -> Result<Opened, Error> {
         let export = Export::open(&options.export)?;
         let unverified = count_unverified(&export, options, observer)?;
         observer(Event::Started { stage: "checking", total: export.files.len() as u64 });
@@ -83,7 +83,9 @@ impl Journal {
         }
         let (redacted, amendments) = notes.finish(observer);
         let mode = Mode::History(Identity::Chained { name: format!("qldb/{}", chain.strand) });
-        Ok(Self { export, values: options.values, checked, redacted, amendments, survey, mode })
+        let doubt = export.doubt.clone();
+        let reader = Box::new(Self { export, values: options.values, checked, redacted });
+        Ok(Opened { survey, mode, amendments: Some(amendments), doubt, reader })
     }
 }
 
@@ -122,14 +124,6 @@ fn check_fit(block: &Unit, target: Target<'_>) -> Result<(), Error> {
 }
 
 impl Reader for Journal {
-    fn survey(&self) -> &Survey {
-        &self.survey
-    }
-
-    fn mode(&self) -> &Mode {
-        &self.mode
-    }
-
     fn read(&self, from: u64, sink: Sink<'_>) -> Result<(), Error> {
         let mut parts = self.export.parts();
         parts.retain(|part| part.last >= from);
@@ -141,14 +135,6 @@ impl Reader for Journal {
                 if (first.max(from)..=last).contains(&unit.number) { sink(unit) } else { Ok(()) }
             })
         })
-    }
-
-    fn doubt(&self) -> Option<&str> {
-        self.export.doubt.as_deref()
-    }
-
-    fn amendments(&self) -> Option<&Amendments> {
-        Some(&self.amendments)
     }
 }
 

@@ -12,7 +12,7 @@ use crate::report::Tally;
 
 /// Notes each redacted revision whose data the ledger holds, or may hold.
 pub(crate) async fn find(job: &Job<'_>, tally: &mut Tally) -> Result<(), Error> {
-    let redactions = job.source.amendments().into_iter().flat_map(|amendments| &amendments.redactions);
+    let redactions = job.source.amendments.iter().flat_map(|amendments| &amendments.redactions);
     for Redaction { block, document, table } in redactions {
         let Some(table) = table else {
             tally.omissions.push(format!(

@@ -11,7 +11,7 @@ use crate::error::Error;
 use crate::event::{Event, Observer};
 use crate::limit::{self, MAX_VALUE};
 use crate::report::{Report, Tally};
-use crate::source::{Mode, Reader, Target};
+use crate::source::{Mode, Opened, Target};
 use crate::{blocking, history, immudb, qldb, rows, table};
 
 /// What to import.
@@ -61,8 +61,8 @@ pub async fn import(
         let (prefix, observer) = (options.prefix.clone(), Arc::clone(&observer));
         move || open(&source, Target { prefix: &prefix, max_value }, &*observer)
     });
-    let source = opening.await.map_err(Error::other)??;
-    let survey = source.survey().clone();
+    let source = Arc::new(opening.await.map_err(Error::other)??);
+    let survey = source.survey.clone();
     observer(Event::Started { stage: survey.units, total: survey.last });
     let job = Job {
         ledger,
@@ -73,25 +73,25 @@ pub async fn import(
         observer: &*observer,
     };
     let mut tally = Tally::new(options.dry_run);
-    tally.omissions.extend(source.doubt().map(str::to_owned));
-    let result = match source.mode() {
+    tally.omissions.extend(source.doubt.clone());
+    let result = match &source.mode {
         Mode::Rows { update } => rows::import(&job, *update, &mut tally).await.map(|()| None),
         Mode::History(identity) => {
             history::import(&job, options.name.as_deref(), identity, &mut tally).await.map(Some)
         }
     };
     observer(Event::Finished);
-    let closed = spawn_blocking(move || source.close()).await.map_err(Error::other);
+    let closed = spawn_blocking(move || source.reader.close()).await.map_err(Error::other);
     let name = result.and_then(|name| closed.map(|()| name)).map_err(|error| tally.explain(error))?;
     tally.warnings(limit.is_some()).iter().for_each(|warning| observer(Event::Warning(warning)));
     Ok(tally.into_report(survey, name, stopwatch.elapsed()))
 }
 
-fn open(source: &Source, target: Target<'_>, observer: Observer<'_>) -> Result<Arc<dyn Reader>, Error> {
-    Ok(match source {
-        Source::Immudb(options) => Arc::new(immudb::Database::open(options, observer)?),
-        Source::Qldb(options) => Arc::new(qldb::Journal::open(options, target, observer)?),
-        Source::Csv(options, dialect) => Arc::new(table::Table::csv(options, dialect, target, observer)?),
-        Source::Jsonl(options, wrapper) => Arc::new(table::Table::jsonl(options, wrapper, target, observer)?),
-    })
+fn open(source: &Source, target: Target<'_>, observer: Observer<'_>) -> Result<Opened, Error> {
+    match source {
+        Source::Immudb(options) => immudb::Database::open(options, observer),
+        Source::Qldb(options) => qldb::Journal::open(options, target, observer),
+        Source::Csv(options, dialect) => table::Table::csv(options, dialect, target, observer),
+        Source::Jsonl(options, wrapper) => table::Table::jsonl(options, wrapper, target, observer),
+    }
 }

@@ -25,24 +25,21 @@ pub(crate) struct Target<'a> {
     pub(crate) max_value: usize,
 }
 
-/// An opened source. Its calls block.
+/// A source that was opened and checked.
+pub(crate) struct Opened {
+    pub(crate) survey: Survey,
+    pub(crate) mode: Mode,
+    /// What the source says about entries that may be imported already.
+    pub(crate) amendments: Option<Amendments>,
+    /// What the source itself may lack.
+    pub(crate) doubt: Option<String>,
+    pub(crate) reader: Box<dyn Reader>,
+}
+
+/// Reads the units of a source. Its calls block.
 pub(crate) trait Reader: Send + Sync {
-    fn survey(&self) -> &Survey;
-
-    fn mode(&self) -> &Mode;
-
     /// Gives all units from this one on. It may begin with an earlier one.
     fn read(&self, from: u64, sink: Sink<'_>) -> Result<(), Error>;
-
-    /// What the source says about entries that may be imported already.
-    fn amendments(&self) -> Option<&Amendments> {
-        None
-    }
-
-    /// What the source itself may lack.
-    fn doubt(&self) -> Option<&str> {
-        None
-    }
 
     /// Gives back what is held on a server.
     fn close(&self) {}

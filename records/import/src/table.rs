@@ -31,7 +31,7 @@ pub use self::records::{Dialect, Quotes};
 use crate::error::Error;
 use crate::event::{Event, Observer};
 use crate::limit::{self, LARGER_CLUSTER};
-use crate::source::{Entry, Identity, Mode, Reader, Sink, Survey, Target, Unit, ledger_key};
+use crate::source::{Entry, Identity, Mode, Opened, Reader, Sink, Survey, Target, Unit, ledger_key};
 
 /// A table to import.
 #[derive(Debug, Clone)]
@@ -75,8 +75,6 @@ pub(crate) struct Table {
     rows: Rows,
     /// The numbers of the rows that repeat an earlier row exactly.
     repeated: BTreeSet<u64>,
-    survey: Survey,
-    mode: Mode,
 }
 
 /// What the first reading of a file has found so far.
@@ -99,7 +97,7 @@ impl Table {
         dialect: &Dialect,
         target: Target<'_>,
         observer: Observer<'_>,
-    ) -> Result<Self, Error> {
+    ) -> Result<Opened, Error> {
         let input = Input::open(&options.file, options.encoding, target.max_value)?;
         let layout = Layout::find(&input, dialect, &options.key)?;
         layout.check_header(&input, observer)?;
@@ -111,13 +109,13 @@ impl Table {
         wrapper: &Wrapper,
         target: Target<'_>,
         observer: Observer<'_>,
-    ) -> Result<Self, Error> {
+    ) -> Result<Opened, Error> {
         let input = Input::open(&options.file, options.encoding, target.max_value)?;
         let format = Format::Jsonl(wrapper.or_detected(&input, &options.key, observer));
         Self::check(Rows { input, format, options: options.clone() }, target, observer)
     }
 
-    fn check(rows: Rows, target: Target<'_>, observer: Observer<'_>) -> Result<Self, Error> {
+    fn check(rows: Rows, target: Target<'_>, observer: Observer<'_>) -> Result<Opened, Error> {
         observer(Event::Started { stage: "checking", total: rows.input.bytes });
         let mut findings = Findings::default();
         let read = rows.read(&mut |number, key, row| {
@@ -136,7 +134,7 @@ impl Table {
         let digest = digest.unwrap_or(Hash::ZERO);
         let digests = vec![("file_sha256", rows.input.sha256()), ("rows_digest", digest.to_string())];
         let survey = Survey { kind, units: "rows", first: 1, last, digests, checked, unverified: 0 };
-        Ok(Self { rows, repeated, survey, mode })
+        Ok(Opened { survey, mode, amendments: None, doubt: None, reader: Box::new(Self { rows, repeated }) })
     }
 }
 
@@ -237,14 +235,6 @@ fn identity(kind: &str, first: Option<(String, Vec<u8>)>) -> Identity {
 }
 
 impl Reader for Table {
-    fn survey(&self) -> &Survey {
-        &self.survey
-    }
-
-    fn mode(&self) -> &Mode {
-        &self.mode
-    }
-
     fn read(&self, _from: u64, sink: Sink<'_>) -> Result<(), Error> {
         let read = self.rows.read(&mut |number, key, row| {
             let options = PutOptions::new().content_type("application/json");

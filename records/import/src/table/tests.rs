@@ -63,7 +63,7 @@ fn read_file(case: &Case, file: PathBuf) -> (String, String) {
         }
         Ok(())
     };
-    let result = match table.and_then(|table| table.read(1, &mut keep)) {
+    let result = match table.and_then(|table| table.reader.read(1, &mut keep)) {
         Ok(()) => rows.join(" "),
         Err(Error::Source { message, hint, .. }) => format!("{message}; {}", hint.unwrap_or_default()),
         Err(error) => error.to_string(),
