@@ -19,7 +19,7 @@ use crate::amendments::{Amendments, BLOCK, TABLE_ID, TableChange, origin};
 use crate::batch::Job;
 use crate::error::Error;
 use crate::event::Event;
-use crate::report::Tally;
+use crate::report::Report;
 use crate::source::put_options;
 
 /// A transaction is committed once it has this many writes, or values with this many bytes.
@@ -27,7 +27,7 @@ const WRITES: usize = 1_000;
 const BYTES: usize = 2 << 20;
 
 /// Deletes the documents of the tables that are dropped at the end of the source.
-pub(crate) async fn delete(job: &Job<'_>, cursor: &Key, tally: &mut Tally) -> Result<(), Error> {
+pub(crate) async fn delete(job: &Job<'_>, cursor: &Key, report: &mut Report) -> Result<(), Error> {
     let Some(amendments) = &job.source.amendments else { return Ok(()) };
     let names = amendments.tables.iter().filter_map(|(_, change)| match change {
         TableChange::Drop { name } => Some(name),
@@ -39,7 +39,7 @@ pub(crate) async fn delete(job: &Job<'_>, cursor: &Key, tally: &mut Tally) -> Re
                 "the journal drops the table {table}: its documents would be deleted, unless it is undropped"
             )
         } else {
-            match delete_table(job, cursor, (amendments, table), tally).await? {
+            match delete_table(job, cursor, (amendments, table), report).await? {
                 0 => continue,
                 count => format!(
                     "the table {table} was dropped in QLDB: deleted {}, whose revisions remain in the history",
@@ -56,7 +56,7 @@ async fn delete_table(
     job: &Job<'_>,
     cursor: &Key,
     (amendments, table): (&Amendments, &str),
-    tally: &mut Tally,
+    report: &mut Report,
 ) -> Result<usize, Error> {
     let prefix = Query::Prefix(format!("{}{table}/", job.prefix).into());
     let mut documents = job.ledger.scan(prefix, ReadOptions::new()).stream();
@@ -71,15 +71,15 @@ async fn delete_table(
             .precondition(Precondition::RevisionEquals(key, Some(value.revision)));
         count += 1;
         if transaction.len() >= WRITES {
-            commit(job, mem::take(&mut transaction), tally).await?;
+            commit(job, mem::take(&mut transaction), report).await?;
         }
     }
-    commit(job, transaction, tally).await.map(|()| count)
+    commit(job, transaction, report).await.map(|()| count)
 }
 
 /// Restores the documents of undropped tables. This comes before the new blocks, which may update or delete them.
 #[expect(clippy::disallowed_methods, reason = "the keys come from the source")]
-pub(crate) async fn restore(job: &Job<'_>, cursor: &Key, tally: &mut Tally) -> Result<(), Error> {
+pub(crate) async fn restore(job: &Job<'_>, cursor: &Key, report: &mut Report) -> Result<(), Error> {
     let Some(amendments) = job.source.amendments.as_ref().filter(|_| !job.dry_run) else { return Ok(()) };
     if !amendments.tables.iter().any(|(_, change)| matches!(change, TableChange::Undrop { .. })) {
         return Ok(());
@@ -109,10 +109,10 @@ pub(crate) async fn restore(job: &Job<'_>, cursor: &Key, tally: &mut Tally) -> R
         }
         if transaction.len() >= WRITES || bytes >= BYTES {
             bytes = 0;
-            commit(job, mem::take(&mut transaction), tally).await?;
+            commit(job, mem::take(&mut transaction), report).await?;
         }
     }
-    commit(job, transaction, tally).await
+    commit(job, transaction, report).await
 }
 
 fn options_of(value: &Value) -> PutOptions {
@@ -124,9 +124,9 @@ fn options_of(value: &Value) -> PutOptions {
     }
 }
 
-async fn commit(job: &Job<'_>, transaction: Transaction, tally: &mut Tally) -> Result<(), Error> {
+async fn commit(job: &Job<'_>, transaction: Transaction, report: &mut Report) -> Result<(), Error> {
     if !transaction.is_empty() {
-        tally.committed(job.ledger.commit(transaction).await?);
+        report.committed(job.ledger.commit(transaction).await?);
     }
     Ok(())
 }

@@ -14,7 +14,7 @@ use crate::cursor::{self, Cursor};
 use crate::error::Error;
 use crate::event::Event;
 use crate::pipeline::{Pipeline, SMALL_BYTES, Step, Stop, WINDOW};
-use crate::report::Tally;
+use crate::report::Report;
 use crate::source::{Entry, Identity, put_options};
 use crate::{dropped, redacted};
 
@@ -26,7 +26,7 @@ pub(crate) async fn import(
     job: &Job<'_>,
     given: Option<&str>,
     identity: &Identity,
-    tally: &mut Tally,
+    report: &mut Report,
 ) -> Result<String, Error> {
     let mut name = String::new();
     for _ in 0..ATTEMPTS {
@@ -35,9 +35,9 @@ pub(crate) async fn import(
             None => cursor::name(job, identity).await?,
         };
         let key = cursor::key(&name);
-        if attempt(job, &key, tally).await? {
-            dropped::delete(job, &key, tally).await?;
-            redacted::find(job, tally).await?;
+        if attempt(job, &key, report).await? {
+            dropped::delete(job, &key, report).await?;
+            redacted::find(job, report).await?;
             return Ok(name);
         }
     }
@@ -48,22 +48,22 @@ pub(crate) async fn import(
 }
 
 /// Imports from the cursor to the end. False if somebody else moves the cursor meanwhile.
-async fn attempt(job: &Job<'_>, key: &Key, tally: &mut Tally) -> Result<bool, Error> {
+async fn attempt(job: &Job<'_>, key: &Key, report: &mut Report) -> Result<bool, Error> {
     let (cursor, revision) = cursor::read(job, key).await?.unzip();
     let (position, counts) = cursor.map(|cursor| (cursor.position, cursor.counts)).unzip();
-    tally.counts = counts.unwrap_or_default();
+    report.counts = counts.unwrap_or_default();
     let mut pipeline = Pipeline::new(job.ledger, key, revision);
     let mut batches = job.batches(position);
     let mut group = gather(&mut batches).await;
     // The first batch shows that the source continues what was imported.
     if !group.is_empty() {
-        dropped::restore(job, key, tally).await?;
+        dropped::restore(job, key, report).await?;
     }
     while let Some(last) = group.last() {
         if job.dry_run {
-            group.iter().flat_map(|batch| &batch.entries).for_each(|(_, entry)| tally.count(entry));
-            tally.written += group.iter().map(Batch::imported).sum::<usize>();
-        } else if !commit(job, &group, key, &mut pipeline, tally).await? {
+            group.iter().flat_map(|batch| &batch.entries).for_each(|(_, entry)| report.count(entry));
+            report.written += group.iter().map(Batch::imported).sum::<usize>();
+        } else if !commit(job, &group, key, &mut pipeline, report).await? {
             // If the source has a fault, the next attempt meets it too.
             batches.abandon().await;
             return Ok(false);
@@ -92,17 +92,17 @@ async fn commit(
     group: &[Batch],
     key: &Key,
     pipeline: &mut Pipeline<'_>,
-    tally: &mut Tally,
+    report: &mut Report,
 ) -> Result<bool, Error> {
     let mut deletable = deletable(job, group).await?;
     let mut steps = Vec::new();
     for batch in group {
-        let writes = writes(batch, key, tally.counts.deletes, &mut deletable);
-        batch.entries.iter().for_each(|(_, entry)| tally.count(entry));
+        let writes = writes(batch, key, report.counts.deletes, &mut deletable);
+        batch.entries.iter().for_each(|(_, entry)| report.count(entry));
         let cursor = Cursor {
             prefix: job.prefix.to_owned(),
             position: batch.end.clone(),
-            counts: tally.counts.clone(),
+            counts: report.counts.clone(),
         };
         let cursor = serde_json::to_vec(&cursor).map_err(Error::other)?.into();
         steps.push(Step { writes, cursor, is_small: batch.bytes <= SMALL_BYTES });
@@ -111,8 +111,8 @@ async fn commit(
     while done < steps.len() {
         let (committed, stop) = pipeline.round(&steps[done..]).await;
         for committed in committed {
-            tally.committed(committed);
-            tally.written += group[done].imported();
+            report.committed(committed);
+            report.written += group[done].imported();
             done += 1;
         }
         match stop {

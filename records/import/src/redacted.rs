@@ -8,14 +8,14 @@ use quorate_core::display;
 use crate::amendments::{Redaction, origin};
 use crate::batch::Job;
 use crate::error::Error;
-use crate::report::Tally;
+use crate::report::Report;
 
 /// Notes each redacted revision whose data the ledger holds, or may hold.
-pub(crate) async fn find(job: &Job<'_>, tally: &mut Tally) -> Result<(), Error> {
+pub(crate) async fn find(job: &Job<'_>, report: &mut Report) -> Result<(), Error> {
     let redactions = job.source.amendments.iter().flat_map(|amendments| &amendments.redactions);
     for Redaction { block, document, table } in redactions {
         let Some(table) = table else {
-            tally.omissions.push(format!(
+            report.omissions.push(format!(
                 "QLDB redacted the revision of the document {document} in block {block}, which is not in this export: \
                  if it was imported earlier, erase it with `quorate erase`"
             ));
@@ -26,7 +26,7 @@ pub(crate) async fn find(job: &Job<'_>, tally: &mut Tally) -> Result<(), Error> 
         while let Some(write) = writes.try_next().await? {
             let value = write.value.filter(|value| !value.value.is_empty());
             if value.as_ref().and_then(origin).is_some_and(|(written_in, _)| written_in == *block) {
-                tally.unerased.push(format!(
+                report.unerased.push(format!(
                     "QLDB has redacted a revision that was imported earlier, and the ledger still holds its data: run \
                      `quorate erase {} --revision {}`",
                     display::line(&key),

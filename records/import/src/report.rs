@@ -12,7 +12,7 @@ use serde::ser::SerializeMap as _;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::error::Error;
-use crate::source::{Entry, Survey};
+use crate::source::{Entry, Opened, Survey};
 
 /// The largest value that a cluster takes unless it was founded with another limit.
 const USUAL_MAX_VALUE: usize = 4 << 20;
@@ -57,13 +57,8 @@ pub struct Report {
     pub omissions: Vec<String>,
     /// The revisions that the source has redacted and the ledger still holds, each with the command that erases it.
     pub unerased: Vec<String>,
-}
-
-impl Report {
-    /// The number of entries that earlier runs had written.
-    pub const fn already_there(&self) -> usize {
-        self.counts.entries().saturating_sub(self.written)
-    }
+    /// The length of the largest value that this run has seen, in bytes.
+    pub largest_value: usize,
 }
 
 impl Serialize for Report {
@@ -118,24 +113,27 @@ impl Counts {
     }
 }
 
-#[derive(Default)]
-pub(crate) struct Tally {
-    /// With those of earlier runs.
-    pub(crate) counts: Counts,
-    /// Entries that this run has written, or would have.
-    pub(crate) written: usize,
-    pub(crate) omissions: Vec<String>,
-    pub(crate) unerased: Vec<String>,
-    transactions: usize,
-    largest_value: usize,
-    /// `None` unless this is a dry run.
-    preview: Option<Vec<Preview>>,
-    checkpoint: Option<Arc<CertifiedCheckpoint>>,
-}
+impl Report {
+    pub(crate) fn new(source: &Opened, dry_run: bool) -> Self {
+        Self {
+            survey: source.survey.clone(),
+            name: None,
+            dry_run,
+            elapsed: Duration::ZERO,
+            counts: Counts::default(),
+            written: 0,
+            transactions: 0,
+            checkpoint: None,
+            preview: Vec::new(),
+            omissions: Vec::from_iter(source.doubt.clone()),
+            unerased: Vec::new(),
+            largest_value: 0,
+        }
+    }
 
-impl Tally {
-    pub(crate) fn new(dry_run: bool) -> Self {
-        Self { preview: dry_run.then(Vec::new), ..Self::default() }
+    /// The number of entries that earlier runs had written.
+    pub const fn already_there(&self) -> usize {
+        self.counts.entries().saturating_sub(self.written)
     }
 
     pub(crate) fn count(&mut self, entry: &Entry) {
@@ -151,8 +149,8 @@ impl Tally {
             }
             Entry::LeftOut(what) => return self.counts.leave_out(what, 1),
         };
-        if let Some(preview) = self.preview.as_mut().filter(|preview| preview.len() < PREVIEWED) {
-            preview.push(Preview { key: Bytes::of(key), value: value.map(|value| Bytes::of(value)) });
+        if self.dry_run && self.preview.len() < PREVIEWED {
+            self.preview.push(Preview { key: Bytes::of(key), value: value.map(|value| Bytes::of(value)) });
         }
     }
 
@@ -169,25 +167,12 @@ impl Tally {
         Error::Incomplete { written: self.written, source: Box::new(error) }
     }
 
-    pub(crate) fn into_report(self, survey: Survey, name: Option<String>, elapsed: Duration) -> Report {
-        let Self { counts, written, transactions, checkpoint, preview, mut omissions, unerased, .. } = self;
-        let omitted = counts.left_out.iter().filter(|(what, _)| !ACCOUNTED_FOR.contains(&what.as_str()));
-        omissions.extend(omitted.map(|(what, count)| {
+    pub(crate) fn finish(mut self, name: Option<String>, elapsed: Duration) -> Self {
+        let omitted = self.counts.left_out.iter().filter(|(what, _)| !ACCOUNTED_FOR.contains(&what.as_str()));
+        self.omissions.extend(omitted.map(|(what, count)| {
             format!("entries are left out: {} ({})", display::thousands(*count), what.replace('_', " "))
         }));
-        Report {
-            survey,
-            name,
-            dry_run: preview.is_some(),
-            elapsed,
-            counts,
-            written,
-            transactions,
-            checkpoint,
-            preview: preview.unwrap_or_default(),
-            omissions,
-            unerased,
-        }
+        Self { name, elapsed, ..self }
     }
 
     pub(crate) fn warnings(&self, is_limit_known: bool) -> Vec<String> {

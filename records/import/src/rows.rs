@@ -11,21 +11,21 @@ use quorate_core::hash::sha256;
 use crate::batch::{Batch, Job, is_conflict};
 use crate::error::Error;
 use crate::event::Event;
-use crate::report::Tally;
+use crate::report::Report;
 use crate::source::{Entry, put_options};
 
 /// How often a batch is tried while others write its keys.
 const ATTEMPTS: usize = 5;
 
-pub(crate) async fn import(job: &Job<'_>, update: bool, tally: &mut Tally) -> Result<(), Error> {
+pub(crate) async fn import(job: &Job<'_>, update: bool, report: &mut Report) -> Result<(), Error> {
     let mut batches = job.batches(None);
     let mut all_new = false;
     while let Some(batch) = batches.next().await {
-        batch.entries.iter().for_each(|(_, entry)| tally.count(entry));
+        batch.entries.iter().for_each(|(_, entry)| report.count(entry));
         // After a batch of new rows the next one is probably new too: it is written without reading first.
-        let written = write(job, &batch, update, all_new && !job.dry_run, tally).await?;
+        let written = write(job, &batch, update, all_new && !job.dry_run, report).await?;
         all_new = written == batch.imported();
-        tally.written += written;
+        report.written += written;
         (job.observer)(Event::Reached(batch.end.unit));
     }
     batches.finish().await
@@ -37,20 +37,20 @@ async fn write(
     batch: &Batch,
     update: bool,
     assume_new: bool,
-    tally: &mut Tally,
+    report: &mut Report,
 ) -> Result<usize, Error> {
     for attempt in 0..ATTEMPTS {
         let (transaction, removed) = missing(job, batch, update, assume_new && attempt == 0).await?;
         let rows = transaction.len();
         if rows > 0 && !job.dry_run {
             match job.ledger.commit(transaction).await {
-                Ok(committed) => tally.committed(committed),
+                Ok(committed) => report.committed(committed),
                 Err(error) if is_conflict(&error) => continue,
                 Err(error) => return Err(job.explain(batch, error)),
             }
         }
-        tally.counts.values -= removed;
-        tally.counts.leave_out("removed_from_ledger", removed);
+        report.counts.values -= removed;
+        report.counts.leave_out("removed_from_ledger", removed);
         return Ok(rows);
     }
     Err(Error::rejected(

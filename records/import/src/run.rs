@@ -10,7 +10,7 @@ use crate::batch::Job;
 use crate::error::Error;
 use crate::event::{Event, Observer};
 use crate::limit::{self, MAX_VALUE};
-use crate::report::{Report, Tally};
+use crate::report::Report;
 use crate::source::{Mode, Opened, Target};
 use crate::{blocking, history, immudb, qldb, rows, table};
 
@@ -62,8 +62,7 @@ pub async fn import(
         move || open(&source, Target { prefix: &prefix, max_value }, &*observer)
     });
     let source = Arc::new(opening.await.map_err(Error::other)??);
-    let survey = source.survey.clone();
-    observer(Event::Started { stage: survey.units, total: survey.last });
+    observer(Event::Started { stage: source.survey.units, total: source.survey.last });
     let job = Job {
         ledger,
         source: &source,
@@ -72,19 +71,18 @@ pub async fn import(
         max_value,
         observer: &*observer,
     };
-    let mut tally = Tally::new(options.dry_run);
-    tally.omissions.extend(source.doubt.clone());
+    let mut report = Report::new(&source, options.dry_run);
     let result = match &source.mode {
-        Mode::Rows { update } => rows::import(&job, *update, &mut tally).await.map(|()| None),
+        Mode::Rows { update } => rows::import(&job, *update, &mut report).await.map(|()| None),
         Mode::History(identity) => {
-            history::import(&job, options.name.as_deref(), identity, &mut tally).await.map(Some)
+            history::import(&job, options.name.as_deref(), identity, &mut report).await.map(Some)
         }
     };
     observer(Event::Finished);
     let closed = spawn_blocking(move || source.reader.close()).await.map_err(Error::other);
-    let name = result.and_then(|name| closed.map(|()| name)).map_err(|error| tally.explain(error))?;
-    tally.warnings(limit.is_some()).iter().for_each(|warning| observer(Event::Warning(warning)));
-    Ok(tally.into_report(survey, name, stopwatch.elapsed()))
+    let name = result.and_then(|name| closed.map(|()| name)).map_err(|error| report.explain(error))?;
+    report.warnings(limit.is_some()).iter().for_each(|warning| observer(Event::Warning(warning)));
+    Ok(report.finish(name, stopwatch.elapsed()))
 }
 
 fn open(source: &Source, target: Target<'_>, observer: Observer<'_>) -> Result<Opened, Error> {

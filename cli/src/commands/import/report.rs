@@ -78,6 +78,7 @@ mod tests {
             preview,
             omissions,
             unerased,
+            largest_value: 2,
         };
         let document = json::about("ledger", "default", report);
         let expected = concat!(
