@@ -23,7 +23,6 @@ mod mirror;
 mod monitor;
 mod paths;
 mod reader;
-mod recent;
 mod review;
 mod secrets;
 mod service;

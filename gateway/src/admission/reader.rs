@@ -9,18 +9,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use hashlink::LruCache;
 use quorate_client::Hash;
 use quorate_notary::{Artifact, Error, Layers, Registries, RegistryImage};
 
 use super::flights::Flights;
-use super::recent::Recent;
 use super::secrets::PullSecrets;
 
 const MAX_IMAGES: usize = 20_000;
 
 pub(super) struct ImageReader {
     registries: Arc<Registries>,
-    images: Arc<Mutex<Recent<Arc<Image>>>>,
+    images: Arc<Mutex<LruCache<String, Arc<Image>>>>,
     tags: Flights<Hash>,
     reads: Flights<Arc<Image>>,
     downloads: Flights<()>,
@@ -51,7 +51,7 @@ impl ImageReader {
     pub(super) fn new(registries: Arc<Registries>) -> Self {
         Self {
             registries,
-            images: Arc::new(Mutex::new(Recent::new(MAX_IMAGES))),
+            images: Arc::new(Mutex::new(LruCache::new(MAX_IMAGES))),
             tags: Flights::new(32, Duration::from_secs(20)),
             reads: Flights::new(16, Duration::from_secs(120)),
             downloads: Flights::new(2, Duration::from_secs(3600)),
@@ -65,7 +65,7 @@ impl ImageReader {
 
     fn known(&self, source: &RegistryImage, secrets: &PullSecrets<'_>) -> Option<Arc<Image>> {
         let mut images = self.images.lock().unwrap_or_else(PoisonError::into_inner);
-        images.get(&cache_key(source, None)).or_else(|| images.get(&cache_key(source, secrets.owner())))
+        [None, secrets.owner()].into_iter().find_map(|owner| images.get(&cache_key(source, owner)).cloned())
     }
 
     /// The digest that a reference names now.
@@ -130,12 +130,12 @@ impl ImageReader {
             async move {
                 let platforms = registries.read(&source, &secrets, Layers::Skip).await?;
                 let image = Arc::new(Image { platforms, are_layers_accepted: AtomicBool::new(false) });
-                Ok(images.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(key, image))
+                Ok(keep(&images, key, image))
             }
         };
         // The read may be that of another namespace with the same secrets.
         let image = self.reads.join(source, &secrets, work).await?;
-        Ok(self.images.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(key, image))
+        Ok(keep(&self.images, key, image))
     }
 
     /// Compares the layers with the configurations, once for each image.
@@ -165,4 +165,32 @@ impl ImageReader {
 /// A reference has no spaces, so no two pairs have the same key.
 fn cache_key(source: &RegistryImage, owner: Option<&str>) -> String {
     owner.map_or_else(|| source.to_string(), |namespace| format!("{source} {namespace}"))
+}
+
+/// Returns the value that the key has afterwards, which is the earlier one if there is one.
+fn keep<V: Clone>(cache: &Mutex<LruCache<String, V>>, key: String, value: V) -> V {
+    let mut cache = cache.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(known) = cache.get(&key) {
+        return known.clone();
+    }
+    cache.insert(key, value.clone());
+    value
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_least_recently_used_entry_is_forgotten() {
+        let cache = Mutex::new(LruCache::new(3));
+        for (key, value) in [("a", 1), ("b", 2), ("c", 3), ("a", 4), ("d", 5)] {
+            keep(&cache, key.to_owned(), value);
+        }
+        let mut cache = cache.into_inner().unwrap();
+        assert_eq!(
+            ["a", "b", "c", "d"].map(|key| cache.get(key).copied()),
+            [Some(1), None, Some(3), Some(5)]
+        );
+    }
 }
