@@ -137,7 +137,7 @@ pub(crate) async fn update(
 ) -> Result<Updated, quorate_mirror::Error> {
     mirror.check_for_loss(&session.client, &session.ledger_name).await?;
     let bar = session.output.progress_bar("copying", 0);
-    let updated = mirror.update_trail(source, &|size, goal| show_progress(&bar, size, goal)).await;
+    let updated = mirror.update(source, &|size, goal| show_progress(&bar, size, goal)).await;
     bar.finish_and_clear();
     updated
 }
@@ -222,7 +222,7 @@ pub(crate) async fn verify(
     mirror: &mut Mirror,
     source: &Source,
 ) -> Result<Verified, CliError> {
-    let verified = mirror.verify_trail(source).await?;
+    let verified = mirror.verify(source).await?;
     warn_of_late_start(session, &verified.coverage);
     // The names of database objects are not trusted.
     verified.warnings.iter().for_each(|warning| session.output.warn(&text::line(warning)));

@@ -107,7 +107,7 @@ async fn read(global: &Global, session: &Session, args: &Args) -> Result<Exit, C
     };
     let trail = args.trail.open(&session.ledger).await?;
     let erased = erased_in_archive(global, session, &args.archive)?;
-    let mut reader = Reader::in_trail(trail, &args.stream, start, args.follow).await?.with_erased(erased);
+    let mut reader = Reader::open(trail, &args.stream, start, args.follow).await?.with_erased(erased);
     let limit = args.limit.map_or(usize::MAX, usize::from);
     let (mut shown, mut erased, mut last) = (0, 0, None::<Event>);
     let result = loop {

@@ -34,7 +34,7 @@ impl Mirror {
                     Some(mirror) => mirror,
                     None => Self::open(target).await?,
                 };
-                let updated = mirror.update_trail(&mut source, &|_, _| {}).await?;
+                let updated = mirror.update(&mut source, &|_, _| {}).await?;
                 Ok::<_, Error>((mirror, updated))
             };
             match attempt.await {

@@ -7,7 +7,7 @@
 //! * [`Mirror::snapshot`] updates the copy, and then holds it at that checkpoint for queries.
 //! * [`Snapshot::impact`] lists the artifacts that a package, a range or an advisory affects.
 //!
-//! These take one ledger. The methods whose names end in `_trail` take a [`Source`].
+//! A [`Source`] selects the ledgers. [`Mirror::snapshot`] takes one ledger, and [`Mirror::snapshot_trail`] a source.
 //!
 //! One table, `operations`, holds every write, and the tables that users query are views of it. An index on it therefore serves
 //! all of them, and an erasure has one row to clear. `docs/sql.md` describes the columns.

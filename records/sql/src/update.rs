@@ -66,20 +66,12 @@ struct Run<'a> {
 }
 
 impl Mirror {
-    /// Copies one ledger up to its latest certified checkpoint. `progress` gets the size of the copy and that of the ledger.
+    /// Copies the ledgers of `source` up to their latest certified checkpoints, and applies the trail's erasures. `progress` gets the
+    /// size of the copy and that of the ledger, for one ledger after the other.
     ///
     /// # Errors
     /// [`Error`]. The batches that were committed before the error remain valid.
-    pub async fn update(&mut self, ledger: &Ledger, progress: &dyn Fn(u64, u64)) -> Result<Updated, Error> {
-        ledger.require_unrotated().await?;
-        self.update_trail(&mut Source::single(ledger), progress).await
-    }
-
-    /// Copies the ledgers of a trail, and applies its erasures. `progress` is called for one ledger after the other.
-    ///
-    /// # Errors
-    /// As [`Mirror::update`].
-    pub async fn update_trail(
+    pub async fn update(
         &mut self,
         source: &mut Source,
         progress: &dyn Fn(u64, u64),

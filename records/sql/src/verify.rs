@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use quorate_client::report::as_checkpoint;
-use quorate_client::{CertifiedCheckpoint, Checkpoint, Hash, Ledger, LogIndex, OpKind, TreeSize};
+use quorate_client::{CertifiedCheckpoint, Checkpoint, Hash, LogIndex, OpKind, TreeSize};
 use quorate_core::answer::{Contents, Meta};
 use quorate_core::entry::{Leaf, Operation, TransactionLeaf, meta_digest};
 use quorate_core::hash::leaf_hash;
@@ -65,20 +65,11 @@ pub struct Verified {
 }
 
 impl Mirror {
-    /// Verifies the copy as it is, without changing it.
+    /// Verifies every ledger in the copy as it is, and that it lacks none of those that `source` selects, except at its end.
     ///
     /// # Errors
-    /// [`Error::Modified`] or [`Error::Diverged`] if it differs from the ledger.
-    pub async fn verify(&mut self, ledger: &Ledger) -> Result<Verified, Error> {
-        ledger.require_unrotated().await?;
-        self.verify_trail(&Source::single(ledger)).await
-    }
-
-    /// Verifies every ledger in the copy, and that it lacks none of those that `source` selects, except at its end.
-    ///
-    /// # Errors
-    /// As [`Mirror::verify`], and [`Error::Incomplete`] or [`Error::Unlinked`].
-    pub async fn verify_trail(&mut self, source: &Source) -> Result<Verified, Error> {
+    /// [`Error::Modified`] or [`Error::Diverged`] if it differs from a ledger; [`Error::Incomplete`] or [`Error::Unlinked`].
+    pub async fn verify(&mut self, source: &Source) -> Result<Verified, Error> {
         let database = &mut self.database;
         database.begin_read().await?;
         if !database.has_copy().await? {

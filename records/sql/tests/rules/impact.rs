@@ -154,7 +154,7 @@ async fn a_copy_of_an_earlier_release_is_indexed_with_its_source_packages() {
         "UPDATE index_status SET size = 1; DELETE FROM sbom_terms",
     ] {
         Connection::open(sample.path("copy.db")).unwrap().execute_batch(earlier).unwrap();
-        sample.open("copy.db").await.verify(&sample.ledger).await.unwrap();
+        sample.open("copy.db").await.verify(&quorate_mirror::Source::single(&sample.ledger)).await.unwrap();
         // A search also works in a copy of everything.
         let subjects = [Subject::parse("pkg:deb/debian/zlib@<2").unwrap()];
         let impact = sample.snapshot("copy.db").await.impact(&subjects).await.unwrap();
@@ -189,5 +189,5 @@ async fn an_erasure_removes_only_the_components_that_no_other_sbom_lists() {
             "{file}"
         );
     }
-    sample.open("copy.db").await.verify(&sample.ledger).await.unwrap();
+    sample.open("copy.db").await.verify(&quorate_mirror::Source::single(&sample.ledger)).await.unwrap();
 }

@@ -1,6 +1,6 @@
 //! A copy of an earlier format is converted by its next update.
 
-use quorate_mirror::{Cell, Error};
+use quorate_mirror::{Cell, Error, Source};
 use rusqlite::Connection;
 
 use crate::queries::result;
@@ -20,7 +20,7 @@ async fn a_copy_of_format_1_grows_into_that_of_a_trail() {
     old.execute_batch(include_str!("../sample/format-1-rows.sql")).unwrap();
     old.execute_batch(&format!("DETACH current_format; {USER_OBJECTS}")).unwrap();
 
-    let early = sample.open("old.db").await.verify(&sample.ledger).await;
+    let early = sample.open("old.db").await.verify(&Source::single(&sample.ledger)).await;
     assert!(matches!(&early, Err(Error::Settings(why)) if why.contains("update it")), "{early:?}");
 
     let mut source = source(&sample).await;
@@ -37,7 +37,7 @@ async fn a_copy_of_format_1_grows_into_that_of_a_trail() {
     let plan = "EXPLAIN QUERY PLAN SELECT * FROM events WHERE CAST(json ->> '$.user' AS TEXT) = '4711'";
     let plan = snapshot.query(plan, &[], |_, rows| format!("{:?}", rows.collect::<Vec<_>>())).unwrap();
     assert!(plan.contains("by_user"), "{plan}");
-    let verified = sample.open("old.db").await.verify_trail(&source).await.unwrap();
+    let verified = sample.open("old.db").await.verify(&source).await.unwrap();
     assert_eq!((verified.coverage.ledgers.len(), verified.warnings.len()), (2, 1));
 }
 
@@ -51,7 +51,7 @@ async fn a_copy_of_format_2_verifies_and_gets_columns_that_cannot_be_taken_for_a
         "CREATE VIEW mine AS SELECT kind FROM artifacts; CREATE VIEW stale AS SELECT status FROM artifacts",
     )
     .unwrap();
-    sample.open("copy.db").await.verify(&sample.ledger).await.unwrap();
+    sample.open("copy.db").await.verify(&Source::single(&sample.ledger)).await.unwrap();
 
     let snapshot = sample.snapshot("copy.db").await;
     assert_eq!(snapshot.updated.operations, 0);
@@ -62,5 +62,5 @@ async fn a_copy_of_format_2_verifies_and_gets_columns_that_cannot_be_taken_for_a
         matches!(&stale, Err(Error::Statement(why)) if why.contains("no such column: status")),
         "{stale:?}"
     );
-    sample.open("copy.db").await.verify(&sample.ledger).await.unwrap();
+    sample.open("copy.db").await.verify(&Source::single(&sample.ledger)).await.unwrap();
 }

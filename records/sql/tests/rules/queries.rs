@@ -3,7 +3,7 @@
 use std::fs;
 
 use quorate_client::{Revision, Transaction};
-use quorate_mirror::{Cell, Error, Snapshot, Subject};
+use quorate_mirror::{Cell, Error, Snapshot, Source, Subject};
 
 use crate::sample::{SECRET, Sample, cases};
 
@@ -23,7 +23,7 @@ async fn a_copy_is_the_same_whether_it_was_made_before_or_after_the_erasures() {
         for (query, expected) in cases(include_str!("../sample/queries.txt")) {
             assert_eq!(result(&snapshot, query), Cell::Text(expected.to_owned()), "{file}: {query}");
         }
-        roots.push(sample.open(file).await.verify(&sample.ledger).await.unwrap().state_root);
+        roots.push(sample.open(file).await.verify(&Source::single(&sample.ledger)).await.unwrap().state_root);
         // The open snapshot keeps SQLite from deleting its write-ahead log.
         if file == "copy.db" {
             assert!(!holds_secret("copy.db") && !holds_secret("copy.db-wal"), "an erased value remains");
@@ -59,7 +59,7 @@ async fn only_queries_and_indexes_are_allowed() {
     let mut mirror = sample.open("copy.db").await;
     assert!(mirror.prepare("SELECT 1").await.unwrap());
     assert!(!mirror.prepare("create index by_author ON operations (author)").await.unwrap());
-    mirror.verify(&sample.ledger).await.unwrap();
+    mirror.verify(&Source::single(&sample.ledger)).await.unwrap();
     assert!(matches!(mirror.prepare("DROP VIEW events").await, Err(Error::Statement(_))));
 }
 

@@ -1,7 +1,7 @@
 //! The copy that searches for artifacts keep holds none of the ledger's other data.
 
 use quorate_client::Transaction;
-use quorate_mirror::{Mirror, Target};
+use quorate_mirror::{Mirror, Source, Target};
 use rusqlite::Connection;
 
 use crate::impact::{names, sbom};
@@ -50,7 +50,9 @@ async fn a_new_copy_indexes_its_components_after_it_is_filled() {
     };
     for is_new in [true, false] {
         let mut copy = sample.open("copy.db").await;
-        copy.update(&sample.ledger, &|_, _| assert_eq!(has_index(), !is_new)).await.unwrap();
+        copy.update(&mut Source::single(&sample.ledger), &|_, _| assert_eq!(has_index(), !is_new))
+            .await
+            .unwrap();
         assert!(has_index());
         sample.commit(Transaction::new().put("later", "value")).await;
     }

@@ -6,7 +6,7 @@ use quorate_base::time::clock;
 use quorate_client::{Micros, Transaction};
 use quorate_core::hash::sha256;
 use quorate_core::system::access::Role;
-use quorate_mirror::{Cell, Subject, Usage};
+use quorate_mirror::{Cell, Source, Subject, Usage};
 use quorate_notary::rule::MAX_DEPTH;
 use quorate_notary::{Artifact, Claim, Record, Status};
 use rusqlite::Connection;
@@ -135,7 +135,7 @@ async fn an_sbom_of_any_predicate_type_belongs_to_the_file_with_that_sha_512() {
     let earlier =
         "UPDATE index_status SET format = 1; UPDATE sbom_outlines SET kind = 1 WHERE document LIKE 'att%'";
     Connection::open(sample.path("copy.db")).unwrap().execute_batch(earlier).unwrap();
-    sample.open("copy.db").await.verify(&sample.ledger).await.unwrap();
+    sample.open("copy.db").await.verify(&Source::single(&sample.ledger)).await.unwrap();
     assert_eq!(names(&sample.assert_stopped(&all, "app lib").await), "app lib");
 }
 

@@ -44,7 +44,7 @@ async fn snapshot(sample: &Sample, file: &str, source: &Source) -> Snapshot {
 }
 
 async fn verify(sample: &Sample, file: &str, source: &Source) -> Result<Verified, Error> {
-    sample.open(file).await.verify_trail(source).await
+    sample.open(file).await.verify(source).await
 }
 
 fn listed(snapshot: &Snapshot) -> String {
@@ -57,12 +57,12 @@ fn listed(snapshot: &Snapshot) -> String {
 async fn a_running_mirror_follows_rotations_and_keeps_the_ledgers_apart() {
     let sample = Sample::empty().await;
     let (mut mirror, mut followed) = (sample.open("copy.db").await, source(&sample).await);
-    mirror.update_trail(&mut followed, &|_, _| {}).await.unwrap();
+    mirror.update(&mut followed, &|_, _| {}).await.unwrap();
     let source = months(&sample, 20).await;
     let replace = Transaction::new().put("events/default/same", r#"{"month": 20}"#);
     for transaction in [replace, Transaction::new().erase("events/default/same", Revision::FIRST)] {
         source.trail.current().commit(transaction).await.unwrap();
-        assert_eq!(mirror.update_trail(&mut followed, &|_, _| {}).await.unwrap().coverage.ledgers.len(), 20);
+        assert_eq!(mirror.update(&mut followed, &|_, _| {}).await.unwrap().coverage.ledgers.len(), 20);
     }
     let expected: Vec<_> = (0..19).chain([20]).map(|month| month.to_string()).collect();
     assert_eq!(listed(&snapshot(&sample, "copy.db", &source).await), expected.join(" "));
@@ -77,7 +77,7 @@ async fn a_running_mirror_follows_rotations_and_keeps_the_ledgers_apart() {
 async fn a_missing_ledger_is_found_unless_since_leaves_it_out() {
     let sample = Sample::empty().await;
     let (mut early, behind) = (sample.open("behind.db").await, &mut source(&sample).await);
-    early.update_trail(behind, &|_, _| {}).await.unwrap();
+    early.update(behind, &|_, _| {}).await.unwrap();
     let source = months(&sample, 3).await;
     snapshot(&sample, "copy.db", &source).await;
     let in_each = |statement: &str| {

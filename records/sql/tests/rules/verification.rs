@@ -3,7 +3,7 @@
 use std::fs;
 
 use quorate_client::Transaction;
-use quorate_mirror::Error;
+use quorate_mirror::{Error, Source};
 use rusqlite::Connection;
 
 use crate::sample::{Sample, cases};
@@ -23,7 +23,7 @@ async fn every_modification_is_found() {
     {
         fs::copy(sample.path("copy.db"), sample.path("modified.db")).unwrap();
         Connection::open(sample.path("modified.db")).unwrap().execute_batch(statement).unwrap();
-        let result = sample.open("modified.db").await.verify(&sample.ledger).await;
+        let result = sample.open("modified.db").await.verify(&Source::single(&sample.ledger)).await;
         let is_found = matches!(&result, Err(Error::Modified(finding)) if finding.contains(expected));
         assert!(is_found, "{statement}: {result:?}");
     }
@@ -40,10 +40,13 @@ async fn a_copy_does_not_follow_another_log_whether_it_is_shorter_or_longer() {
     let fork = Sample::empty().await.ledger;
     for writes in 1..=3 {
         fork.commit(Transaction::new().put("k", "forked")).await.unwrap();
-        let updated = sample.open("copy.db").await.update(&fork, &|_, _| {}).await;
+        let updated = sample.open("copy.db").await.update(&mut Source::single(&fork), &|_, _| {}).await;
         assert!(matches!(updated, Err(Error::Diverged { .. })), "{writes}: {updated:?}");
-        let verified = sample.open("copy.db").await.verify(&fork).await;
+        let verified = sample.open("copy.db").await.verify(&Source::single(&fork)).await;
         assert!(matches!(verified, Err(Error::Diverged { .. })), "{writes}: {verified:?}");
     }
-    assert_eq!(sample.open("copy.db").await.verify(&sample.ledger).await.unwrap().operations, 2);
+    assert_eq!(
+        sample.open("copy.db").await.verify(&Source::single(&sample.ledger)).await.unwrap().operations,
+        2
+    );
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use quorate_base::time::clock;
 use quorate_client::{
-    BoxStream, Delivery, Error as ClientError, EventStream, KeyState, Ledger, LogIndex, Micros, OpKind,
+    BoxStream, Delivery, Error as ClientError, EventStream, KeyState, LogIndex, Micros, OpKind,
     OperationRecord, ReadOptions, Revision, TransactionRecord,
 };
 use quorate_core::display;
@@ -73,30 +73,13 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// Reads the trail that starts with `ledger`. Without `follow`, the reader returns everything that was acknowledged before this call.
-    /// The archive of a dropped ledger is opened only when the reader reaches it. An offline client reads only its archive.
+    /// Reads a trail, or a [single](Trail::single) ledger of it. Without `follow`, the reader returns everything that was acknowledged
+    /// before this call. The archive of a dropped ledger is opened only when the reader reaches it. An offline client reads only its
+    /// archive.
     ///
     /// # Errors
     /// [`Error::UnknownEvent`] if the stream has no event to start after; [`Error::AmbiguousIndex`].
-    pub async fn open(
-        ledger: &Ledger,
-        stream: &EventStream,
-        start: Start,
-        follow: bool,
-    ) -> Result<Self, Error> {
-        Self::in_trail(Box::pin(Trail::open(ledger)).await?, stream, start, follow).await
-    }
-
-    /// The same for a trail that is already open, or a [single](Trail::single) ledger of it.
-    ///
-    /// # Errors
-    /// As [`Reader::open`].
-    pub async fn in_trail(
-        trail: Trail,
-        stream: &EventStream,
-        start: Start,
-        follow: bool,
-    ) -> Result<Self, Error> {
+    pub async fn open(trail: Trail, stream: &EventStream, start: Start, follow: bool) -> Result<Self, Error> {
         let prefix = stream.prefix();
         let (member, next) = match &start {
             Start::At(index) if index.get() > 0 && trail.is_rotated() => {

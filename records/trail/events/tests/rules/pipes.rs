@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_client::{EventStream, LogIndex};
 use quorate_events::{Error, LineError, MAX_EVENT_BYTES, Options, Reader, Start, Summary, append_pipe};
+use quorate_trail::Trail;
 
 use crate::support::{Stream, lines, numbers};
 
@@ -57,7 +58,13 @@ async fn a_reader_continues_after_an_event_of_its_own_stream_and_reports_erasure
     append(&stream, &stream.options, "d\n").await;
     assert_eq!(lines(&stream.read(Start::After(first.clone())).await), "b\nc\nd\n");
     assert_eq!(lines(&stream.read(Start::After(last)).await), "d\n");
-    let refused = Reader::open(&stream.ledger, &stream.options.stream, Start::After(foreign), false).await;
+    let refused = Reader::open(
+        Trail::open(&stream.ledger).await.unwrap(),
+        &stream.options.stream,
+        Start::After(foreign),
+        false,
+    )
+    .await;
     assert!(matches!(refused, Err(Error::UnknownEvent(_))));
 
     stream.erase(first.clone()).await;

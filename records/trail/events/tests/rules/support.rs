@@ -7,6 +7,7 @@ use std::time::Duration;
 use quorate_client::{Bytes, EventStream, Ledger, LogIndex, PutOptions, Revision, Transaction};
 use quorate_events::{Event, Options, Reader, Start};
 use quorate_memory::MemoryCluster;
+use quorate_trail::Trail;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -37,7 +38,10 @@ impl Stream {
     }
 
     pub(crate) async fn read(&self, start: Start) -> Vec<Event> {
-        let mut reader = Reader::open(&self.ledger, &self.options.stream, start, false).await.unwrap();
+        let mut reader =
+            Reader::open(Trail::open(&self.ledger).await.unwrap(), &self.options.stream, start, false)
+                .await
+                .unwrap();
         let mut events = Vec::new();
         while let Some(more) = reader.next_events().await.unwrap() {
             events.extend(more);
@@ -53,7 +57,10 @@ impl Stream {
     /// Waits until the stream holds the numbers below `end`, and fails as soon as it holds anything else.
     pub(crate) async fn wait_for_numbers(&self, end: u32) {
         let start = Start::At(LogIndex::new(0));
-        let mut reader = Reader::open(&self.ledger, &self.options.stream, start, true).await.unwrap();
+        let mut reader =
+            Reader::open(Trail::open(&self.ledger).await.unwrap(), &self.options.stream, start, true)
+                .await
+                .unwrap();
         let expected = numbers(0..end);
         let mut text = String::new();
         while text != expected {

@@ -49,7 +49,7 @@ async fn three_ledgers(stream: &Stream) -> Vec<Event> {
 }
 
 async fn read_all(stream: &Stream, trail: Trail) -> Vec<Event> {
-    let mut reader = Reader::in_trail(trail, &stream.options.stream, START, false).await.unwrap();
+    let mut reader = Reader::open(trail, &stream.options.stream, START, false).await.unwrap();
     let mut events = Vec::new();
     while let Some(more) = reader.next_events().await.unwrap() {
         events.extend(more);
@@ -164,7 +164,9 @@ async fn a_reader_starts_at_a_key_or_a_time_in_any_ledger() {
         assert_eq!(lines(&stream.read(Start::Since(Micros::new(event.time.get() + 1))).await), later);
         assert_eq!(lines(&stream.read(Start::Since(event.time)).await), lines(&events[place..]));
     }
-    let open = |start| Reader::open(&stream.ledger, &stream.options.stream, start, false);
+    let open = async |start| {
+        Reader::open(Trail::open(&stream.ledger).await.unwrap(), &stream.options.stream, start, false).await
+    };
     assert!(matches!(open(Start::At(LogIndex::new(1))).await, Err(Error::AmbiguousIndex(_))));
     assert!(matches!(open(Start::After("events/app/none".into())).await, Err(Error::UnknownEvent(_))));
 }
