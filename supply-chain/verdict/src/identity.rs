@@ -1,5 +1,6 @@
 //! The ways in which an artifact can be named.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use quorate_core::hash::Hash;
@@ -101,5 +102,18 @@ impl<'de> Deserialize<'de> for Identity {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let identity = Self::parse(&String::deserialize(deserializer)?);
         identity.map(|it| it.stored()).ok_or_else(|| de::Error::custom("not an identity"))
+    }
+}
+
+/// Keeps the first of equal identities.
+pub(crate) fn deduplicate(identities: &mut Vec<Identity>) {
+    identities.dedup();
+    if identities.len() > 2 {
+        let are_first: Vec<bool> = {
+            let mut seen = BTreeSet::new();
+            identities.iter().map(|identity| seen.insert(identity)).collect()
+        };
+        let mut are_first = are_first.into_iter();
+        identities.retain(|_| are_first.next() == Some(true));
     }
 }

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::footprint;
 use super::history::{Content, Write, was_last_value};
 use super::retraction::{Fact, Retractions};
-use crate::identity::Identity;
+use crate::identity::{Identity, deduplicate};
 
 /// An entry that has listed more identities than this is unreadable.
 const MAX_IDENTITIES: usize = 65_536;
@@ -110,14 +110,4 @@ fn is_damaged(writes: &[&Write]) -> bool {
 fn added<'a>(before: &'a [Identity], after: &'a [Identity]) -> impl Iterator<Item = &'a Identity> {
     let before: BTreeSet<_> = before.iter().collect();
     after.iter().filter(move |identity| !before.contains(identity))
-}
-
-/// Keeps the first of equal identities.
-pub(super) fn deduplicate(identities: &mut Vec<Identity>) {
-    if identities.len() > 1 {
-        let mut seen = BTreeSet::new();
-        let is_first: Vec<_> = identities.iter().map(|identity| seen.insert(identity)).collect();
-        let mut is_first = is_first.into_iter();
-        identities.retain(|_| is_first.next() == Some(true));
-    }
 }

@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 
 use quorate_core::hash::Hash;
 
-use super::aliases::{Aliases, deduplicate};
+use super::aliases::Aliases;
 use super::ranges::Cover;
 use super::record_state::RecordState;
 use super::slot::Slot;
 use super::view::View;
 use crate::artifact::{Artifact, Kind};
-use crate::identity::Identity;
+use crate::identity::{Identity, deduplicate};
 use crate::package::Package;
 use crate::record::Record;
 use crate::verdict::{Outcome, Verdict};

@@ -12,7 +12,7 @@ use quorate_core::position::{LogIndex, Micros};
 use quorate_core::seal::is_amendment;
 use quorate_keys::registry::{ATTESTATION, ATTESTATION_DOCUMENT, RETRACTIONS, SBOM};
 
-use super::aliases::{Aliases, deduplicate};
+use super::aliases::Aliases;
 use super::facts::Facts;
 use super::history::{Content, Write};
 use super::lost_ranges::{LostRanges, TouchedRanges};
@@ -22,7 +22,7 @@ use super::profile::Profile;
 use super::retraction::{Retraction, Retractions};
 use super::slot::Slot;
 use crate::artifact::{Artifact, Kind};
-use crate::identity::Identity;
+use crate::identity::{Identity, deduplicate};
 use crate::record::{Record, Status};
 use crate::stored_file::StoredFile;
 

@@ -7,11 +7,10 @@ use quorate_core::hash::{Hash, sha256};
 use quorate_core::mark::Authority;
 use quorate_core::position::{LogIndex, Micros, Revision};
 
-use super::aliases::deduplicate;
 use super::footprint;
 use super::history::{Content, Write};
 use super::retraction::{Fact, Retractions};
-use crate::identity::Identity;
+use crate::identity::{Identity, deduplicate};
 use crate::record::Record;
 use crate::stored_file::StoredFile;
 use crate::verdict::{Outcome, Verdict};

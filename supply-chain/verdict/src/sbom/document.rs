@@ -11,7 +11,7 @@ use super::listing::Listing;
 use super::{aliases, detect};
 use crate::allowance::{self, Heap, Limit};
 use crate::artifact::Artifact;
-use crate::identity::Identity;
+use crate::identity::{Identity, deduplicate};
 use crate::package::Package;
 
 /// A map with one entry takes a whole node.
@@ -103,6 +103,7 @@ impl Collector {
         let Self { mut sbom, repeated, .. } = collector;
         repeated.into_iter().for_each(|place| tidy(&mut sbom.components[place]));
         deduplicate(&mut sbom.subject);
+        sbom.subject.shrink_to_fit();
         sbom.components.shrink_to_fit();
         Ok(sbom)
     }
@@ -189,18 +190,5 @@ fn growth(identities: &[Identity]) -> usize {
 fn tidy(Artifact { aliases, sha256, .. }: &mut Artifact) {
     aliases.retain(|alias| *alias != Identity::Digest(*sha256));
     deduplicate(aliases);
-}
-
-/// Keeps the first of equal identities.
-fn deduplicate(identities: &mut Vec<Identity>) {
-    identities.dedup();
-    if identities.len() > 2 {
-        let are_first: Vec<bool> = {
-            let mut seen = BTreeSet::new();
-            identities.iter().map(|identity| seen.insert(identity)).collect()
-        };
-        let mut are_first = are_first.into_iter();
-        identities.retain(|_| are_first.next() == Some(true));
-    }
-    identities.shrink_to_fit();
+    aliases.shrink_to_fit();
 }
