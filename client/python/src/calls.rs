@@ -15,17 +15,16 @@ use std::thread::available_parallelism;
 use std::time::Duration;
 
 use futures::future::{AbortHandle, BoxFuture, FutureExt as _, abortable};
-use pyo3::IntoPyObjectExt as _;
 use pyo3::exceptions::PyRuntimeError;
-use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::PyWeakrefReference;
+use pyo3::{IntoPyObjectExt as _, intern};
 use quorate_client::Error;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::errors::to_python;
-use crate::per_process::PerProcess;
+use crate::fork::PerProcess;
 use crate::turns::{Turns, begin};
 use crate::warnings;
 

@@ -18,7 +18,7 @@ use tokio::sync::watch;
 
 use crate::calls::runtime;
 use crate::errors::{closed, config_error, seconds, to_python};
-use crate::per_process::PerProcess;
+use crate::fork::PerProcess;
 use crate::warnings;
 
 /// The settings. Certificates, keys and policies are the contents of files.

@@ -13,7 +13,6 @@ mod fork;
 mod gate;
 mod ledger;
 mod notary;
-mod per_process;
 mod receipts;
 mod resume;
 mod settings;

@@ -19,7 +19,7 @@ use tokio::task::spawn_blocking;
 use crate::calls::Call;
 use crate::connection::policy;
 use crate::errors::{file_error, to_python, unknown_signers, untrusted};
-use crate::per_process::PerProcess;
+use crate::fork::PerProcess;
 
 /// Keys and values; `None` for a key that is proven to have none.
 type Values = Vec<(Vec<u8>, Option<Vec<u8>>)>;

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use pyo3::prelude::*;
 
-use crate::per_process::PerProcess;
+use crate::fork::PerProcess;
 
 /// Lets calls skip the queue's locks while it is empty.
 static IS_PENDING: AtomicBool = AtomicBool::new(false);

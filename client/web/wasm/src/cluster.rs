@@ -1,11 +1,17 @@
 //! Questions about the cluster and single replicas. Each function says how much of its result is verified.
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use quorate_core::block::BlockPublicKey;
+use quorate_core::evidence::{Evidence, NodeKeys};
+use quorate_core::key::VerifierKey;
 use quorate_core::note::SignedNote;
 use quorate_core::policy::PolicyError;
 use quorate_core::position::Micros;
 use quorate_core::system::epochs::{EpochChain, membership_file_name};
 use quorate_proto::v1;
-use quorate_verifier::{Distrust, MembershipFile, author_from_meta, follow_epoch, restore, restore_request};
+use quorate_verifier::{
+    Distrust, MembershipFile, author_from_meta, cluster_of, follow_epoch, restore, restore_request,
+};
 use serde_json::Value;
 
 use crate::checkpoint::Requirement;
@@ -138,4 +144,35 @@ pub(crate) fn leaves(exchange: &Exchange) -> Outcome<Value> {
         }
     };
     Ok((from..to).zip(response.entries).map(leaf).collect())
+}
+
+/// The evidence that a replica lists. Not verified.
+pub(crate) fn listed_evidence(exchange: &Exchange) -> Outcome<Value> {
+    let request = v1::ListEpochsRequest { from_epoch: u64::MAX, limit: 0 };
+    Ok(exchange.call::<v1::ListEpochsResponse>("ListEpochs", &request)?.evidence.into())
+}
+
+/// The nodes of the policy that these files convict, each with its evidence. `quorate-core` decides whom it convicts.
+///
+/// Evidence that cannot be verified is ignored, because it may concern a node that is not a member yet.
+pub(crate) fn convictions(exchange: &Exchange) -> Outcome<Value> {
+    let question = &exchange.question;
+    let policy = question.policy()?;
+    let cluster = cluster_of(&policy).map_err(Stop::cluster_policy)?;
+    let block_key = |cosigner: &VerifierKey| {
+        let bytes = BASE64_STANDARD.decode(question.block_keys.get(cosigner.name())?).ok()?;
+        BlockPublicKey::from_bytes(&bytes.try_into().ok()?).ok()
+    };
+    let nodes: Vec<_> = policy
+        .replicas(&cluster)
+        .map(|replica| NodeKeys { cosigner: replica.key().clone(), block: block_key(replica.key()) })
+        .collect();
+    let parse = |file: Vec<u8>| Evidence::parse_submitted(str::from_utf8(&file).ok()?).ok();
+    let mut convictions = Vec::new();
+    for evidence in exchange.rest().into_iter().filter_map(parse) {
+        for node in evidence.convicts(&cluster, &nodes).unwrap_or_default() {
+            convictions.push(object! {node: u64::from(node), evidence: evidence.to_json()});
+        }
+    }
+    Ok(convictions.into())
 }

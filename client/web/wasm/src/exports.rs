@@ -11,9 +11,9 @@ use sha2::{Digest as _, Sha256};
 use crate::exchange::{Exchange, Outcome, Stop};
 use crate::hashing::Hashers;
 use crate::lookup::Lookup;
-use crate::reads::{Cursor, Page};
+use crate::reads::{self, Cursor, Page};
 use crate::shapes::{self, base64, object};
-use crate::{cluster, convictions, decisions, incidents, offline, reads, records, trails};
+use crate::{cluster, decisions, incidents, offline, records, trails};
 
 /// A listing, a lookup and a file that is hashed each have an instance of the module to themselves.
 #[derive(Default)]
@@ -103,8 +103,8 @@ impl Instance {
             "transaction" => reads::transaction(exchange),
             "epochs" => cluster::epochs(exchange),
             "restore" => cluster::is_restore_settled(exchange),
-            "listedEvidence" => convictions::listed(exchange),
-            "convictions" => convictions::verify(exchange),
+            "listedEvidence" => cluster::listed_evidence(exchange),
+            "convictions" => cluster::convictions(exchange),
             "signedRoot" => cluster::signed_root(exchange),
             "status" => cluster::status(exchange),
             "leaves" => cluster::leaves(exchange),

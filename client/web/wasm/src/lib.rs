@@ -6,9 +6,7 @@
 
 mod checkpoint;
 mod cluster;
-mod convictions;
 mod decisions;
-mod erasures;
 mod exchange;
 mod exports;
 mod hashing;

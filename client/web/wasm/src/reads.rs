@@ -14,9 +14,9 @@ use quorate_verifier::{
 use serde_json::Value;
 
 use crate::checkpoint::Requirement;
-use crate::erasures;
 use crate::exchange::{Exchange, Outcome};
 use crate::shapes::{self, object};
+use crate::trails;
 
 /// Where a listing goes on. It moves only when a page was verified.
 #[derive(Default)]
@@ -49,7 +49,7 @@ pub(crate) fn get(exchange: &Exchange) -> Outcome<(Entry, Value)> {
         v1::GetRequest { ledger: question.ledger.clone(), key: key.clone(), options: required.options() };
     let response: v1::GetResponse = exchange.call("Get", &request)?;
     let mut accepted = required.accept_present(response.checkpoint)?;
-    accepted.erased_in_trail = erasures::proven(exchange, &MissingValue::in_items(&response.item))?;
+    accepted.erased_in_trail = trails::proven_erasures(exchange, &MissingValue::in_items(&response.item))?;
     let reading = verify::get(&accepted, None, &key, response.state_proof.to_vec(), response.item)?;
     let value = reading.value().map(|value| (value.write().operation().encode(), value.contents().clone()));
     let note = accepted.certified.note().clone();
@@ -73,7 +73,7 @@ pub(crate) fn get_many(exchange: &Exchange, keys: &[String]) -> Outcome<Page<Rea
     let response: v1::GetManyResponse = exchange.call("GetMany", &request)?;
     let mut accepted = required.accept_present(response.checkpoint)?;
     let missing = MissingValue::in_items(response.answers.iter().flat_map(|answer| &answer.item));
-    accepted.erased_in_trail = erasures::proven(exchange, &missing)?;
+    accepted.erased_in_trail = trails::proven_erasures(exchange, &missing)?;
     let readings = verify::get_many(&accepted, None, &request.keys, response.answers)?;
     Ok(Page::new(readings, true, &accepted))
 }
@@ -96,7 +96,7 @@ pub(crate) fn scan(
     };
     let mut response: v1::ScanResponse = exchange.call("Scan", &request)?;
     let mut accepted = cursor.accept(&required, response.checkpoint.take())?;
-    accepted.erased_in_trail = erasures::proven(exchange, &MissingValue::in_items(&response.items))?;
+    accepted.erased_in_trail = trails::proven_erasures(exchange, &MissingValue::in_items(&response.items))?;
     let position = cursor.scan.get_or_insert(ScanPosition::new(range, Direction::Ascending, None));
     let size = accepted.certified.checkpoint().size;
     // Later pages show the ledger as the first one did, also if it has grown since.
@@ -131,7 +131,7 @@ pub(crate) fn history(
     };
     let mut response: v1::HistoryResponse = exchange.call("History", &request)?;
     let mut accepted = cursor.accept(&required, response.checkpoint.take())?;
-    accepted.erased_in_trail = erasures::proven(exchange, &MissingValue::in_history(&response))?;
+    accepted.erased_in_trail = trails::proven_erasures(exchange, &MissingValue::in_history(&response))?;
     let position = cursor.history.get_or_insert(HistoryPosition::new(&request.key, Direction::Descending));
     let token = response.next_page_token.clone();
     let writes = verify::history(&accepted, None, position, response)?;
