@@ -12,7 +12,6 @@
 
 mod admission;
 mod api;
-mod budget;
 mod certificate;
 mod config;
 pub mod console;

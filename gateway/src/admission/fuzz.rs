@@ -2,7 +2,7 @@
 
 use quorate_notary::RegistryImage;
 
-use super::digests::digest_in;
+use super::images::digest_in;
 use super::review::Request;
 use super::workload::spec_pointer;
 

@@ -8,12 +8,11 @@ use futures::StreamExt as _;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use quorate_client::{Client, Hash};
-use quorate_gate::{Decision, Gate, GatePolicy, Refusal, Report, Rule};
-use quorate_notary::{Artifact, Artifacts, Error, ImageError, RegistryImage};
+use quorate_gate::{Decision, Enforcement, Gate, GatePolicy, Refusal, Report, Rule};
+use quorate_notary::{Artifact, Artifacts, Error, ImageError, Outcome, RegistryImage};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::deadlines::Deadlines;
-use super::digests::{by_digest, digest_in, is_image_id, is_withdrawal};
 use super::reader::{Found, ImageReader};
 use super::secrets::PullSecrets;
 use crate::telemetry::Telemetry;
@@ -37,7 +36,7 @@ pub(super) struct ImageGate {
 pub(super) enum Subject {
     Image,
     ExemptImage,
-    /// The [digest](super::digests) of an image that is not read yet. Its decision has only withdrawals.
+    /// The [digest](by_digest) of an image that is not read yet. Its decision has only withdrawals.
     Digest,
 }
 
@@ -263,4 +262,27 @@ pub(super) fn unreadable(reference: &str, error: &Error, secrets: &PullSecrets<'
 
 fn too_slow(reference: &str, reason: &str) -> Refusal {
     Refusal::new(Rule::Unreadable, reference, reason, "try again")
+}
+
+/// The artifact that stands for an image that cannot be read from its registry, of which only a digest is known.
+///
+/// A digest only adds refusals. It never admits an image, and no result for it is saved for an outage.
+pub(super) fn by_digest(reference: &str, digest: Hash) -> Artifact {
+    Artifact { name: reference.to_owned(), ..Artifact::from_hash(digest) }
+}
+
+/// A manifest has no record or approvals of its own, so the other rules say nothing about the image.
+fn is_withdrawal(refusal: &Refusal) -> bool {
+    refusal.stops(Enforcement::BreakGlass) || refusal.outcome == Outcome::Unsupported
+}
+
+/// The digest in `NAME@sha256:HEX`, or the image ID in `sha256:HEX` or `HEX`, by which a runtime finds an image that it has.
+pub(super) fn digest_in(reference: &str) -> Option<Hash> {
+    let digest = reference.rsplit('@').next()?;
+    Hash::from_hex(digest.strip_prefix("sha256:").unwrap_or(digest)).ok()
+}
+
+/// An image ID parses as a name on Docker Hub, but selects any image that the node has.
+pub(super) fn is_image_id(reference: &str) -> bool {
+    !reference.contains('@') && digest_in(reference).is_some()
 }

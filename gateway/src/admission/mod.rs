@@ -12,7 +12,6 @@
 //! Only the validating webhook decides, because it sees the object after every other webhook has changed it.
 
 mod deadlines;
-mod digests;
 mod findings;
 mod flights;
 #[cfg(feature = "fuzzing")]

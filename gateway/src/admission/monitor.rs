@@ -20,9 +20,8 @@ use serde_json::json;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::digests::{by_digest, digest_in, is_image_id};
 use super::findings::{Event, Finding, Findings};
-use super::images::{ImageGate, Subject, unreadable};
+use super::images::{ImageGate, Subject, by_digest, digest_in, is_image_id, unreadable};
 use super::kubernetes::{Api, ApiError};
 use super::mirror::{Mirror, Object};
 use super::paths::Scope;

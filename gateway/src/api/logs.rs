@@ -21,7 +21,7 @@ use tokio::sync::Semaphore;
 use super::callers::{Callers, secret};
 use super::conditions::reject_conditions;
 use super::input::idempotency_key;
-use crate::budget::Budget;
+use crate::limits::Budget;
 use crate::problem::Problem;
 use crate::web::{JSON, response};
 

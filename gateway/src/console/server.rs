@@ -23,8 +23,8 @@ use tokio::sync::Semaphore;
 use super::guard::Guard;
 use super::host::{FILE_ROUTE, Host, Refusal};
 use super::page::{FILES, File, security_policy};
-use crate::budget::Budget;
 use crate::error::GatewayError;
+use crate::limits::Budget;
 use crate::web::{self, JSON, RouterExt as _, TEXT, response};
 
 const CALL_PREFIX: &str = "/console/relay/";
