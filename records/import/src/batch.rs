@@ -15,11 +15,10 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use crate::blocking;
 use crate::error::Error;
 use crate::event::Observer;
 use crate::limit::{self, LARGER_CLUSTER};
-use crate::source::{Entry, Opened, Survey, Unit, ledger_key};
+use crate::source::{Entry, Opened, Survey, Unit, ledger_key, spawn_reading};
 
 const AHEAD: usize = 3;
 /// Most writes in a batch: a history adds two of its own.
@@ -101,7 +100,7 @@ impl Job<'_> {
         let (sender, receiver) = mpsc::channel(AHEAD);
         let (source, prefix) = (Arc::clone(self.source), self.prefix.to_owned());
         let (max_value, is_chained) = (self.max_value, source.mode.is_chained());
-        let reader = blocking::spawn(move || {
+        let reader = spawn_reading(move || {
             let survey = &source.survey;
             let from = after.as_ref().map_or(survey.first, |after| after.unit);
             let mut cutter =

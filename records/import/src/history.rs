@@ -9,6 +9,7 @@ use bytes::Bytes;
 use quorate_client::{KeyState, Transaction};
 use quorate_keys::Key;
 
+use crate::amend;
 use crate::batch::{Batch, Batches, Job};
 use crate::cursor::{self, Cursor};
 use crate::error::Error;
@@ -16,7 +17,6 @@ use crate::event::Event;
 use crate::pipeline::{Pipeline, SMALL_BYTES, Step, Stop, WINDOW};
 use crate::report::Report;
 use crate::source::{Entry, Identity, put_options};
-use crate::{dropped, redacted};
 
 /// The last transactions of a killed run may be committed after the next run has begun. That is no reason to give up.
 const ATTEMPTS: usize = 3;
@@ -36,8 +36,8 @@ pub(crate) async fn import(
         };
         let key = cursor::key(&name);
         if attempt(job, &key, report).await? {
-            dropped::delete(job, &key, report).await?;
-            redacted::find(job, report).await?;
+            amend::delete_dropped(job, &key, report).await?;
+            amend::find_redacted(job, report).await?;
             return Ok(name);
         }
     }
@@ -57,7 +57,7 @@ async fn attempt(job: &Job<'_>, key: &Key, report: &mut Report) -> Result<bool, 
     let mut group = gather(&mut batches).await;
     // The first batch shows that the source continues what was imported.
     if !group.is_empty() {
-        dropped::restore(job, key, report).await?;
+        amend::restore_undropped(job, key, report).await?;
     }
     while let Some(last) = group.last() {
         if job.dry_run {

@@ -4,7 +4,6 @@
 //! entries to their header, each header continues the one before, and the last one is proven to be in the state.
 
 mod connection;
-mod flaw;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
 mod proof;
@@ -20,13 +19,10 @@ use prost::Message as _;
 use quorate_base::time::clock;
 use quorate_client::files::read_text;
 use quorate_client::{Hash, Micros, PutOptions};
-pub use reqwest::Url;
 use x509_parser::prelude::{FromDer as _, SubjectPublicKeyInfo, parse_x509_pem};
 
-pub use self::connection::Server;
 use self::connection::{Connection, Failure};
-use self::flaw::Flaw;
-pub use self::settings::Settings;
+use self::proof::Flaw;
 use self::wire::{
     EntriesSpec, ONLY_DIGEST, RAW_VALUE, State, Tx, TxEntry, TxList, TxScanRequest, VerifiableTx,
     VerifiableTxRequest,
@@ -34,6 +30,11 @@ use self::wire::{
 use crate::error::Error;
 use crate::event::{Event, Observer};
 use crate::source::{Entry, Identity, Mode, Opened, Reader, Sink, Survey, Unit};
+
+pub use reqwest::Url;
+
+pub use self::connection::Server;
+pub use self::settings::Settings;
 
 /// Most transactions that immudb sends at once.
 const MAX_PAGE: u32 = 1_000;

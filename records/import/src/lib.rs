@@ -8,29 +8,26 @@
 //! source               what they have in common: numbered units of entries
 //! batch                entries on their way from the thread that reads to the transactions
 //! history              writes a source whose order matters, behind a cursor in the ledger
-//! cursor, imported     finds and checks that cursor, and compares a table with what was written under it
+//! cursor               finds and checks that cursor, and compares a table with what was written under it
 //! pipeline             keeps many transactions of a history in flight, in order
-//! dropped, redacted    apply what later blocks of QLDB say about earlier ones (amendments)
+//! amend                applies what later blocks of QLDB say about earlier ones (amendments)
 //! rows                 writes a table with a key for each row, in any order
 //! run                  opens a source and chooses between these two
 //! report               the counts and digests
 //! ```
 #![deny(missing_docs)]
 
+mod amend;
 mod amendments;
 mod batch;
-mod blocking;
 mod cursor;
-mod dropped;
 mod error;
 mod event;
 mod history;
 pub mod immudb;
-mod imported;
 mod limit;
 mod pipeline;
 pub mod qldb;
-mod redacted;
 mod report;
 mod rows;
 mod run;

@@ -9,27 +9,27 @@ mod flaw;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
 mod guard;
-mod hash;
 mod json;
 mod notes;
 
 use std::collections::BTreeMap;
 
 use ion_rs::Element;
-pub use quorate_archive_s3::Location;
 use quorate_core::display;
 use quorate_core::hash::{Hash, sha256};
 
-pub use self::block::Values;
-use self::block::{Reading, Redacted};
+use self::block::{Reading, Redacted, Tree};
 use self::export::{COPY_AGAIN, DataFile, Export, Part};
 use self::flaw::Flaw;
-use self::hash::Tree;
 use self::notes::Notes;
 use crate::error::Error;
 use crate::event::{Event, Observer};
 use crate::limit::{self, LARGER_CLUSTER};
 use crate::source::{Entry, Identity, Mode, Opened, Reader, Sink, Survey, Target, Unit, ledger_key};
+
+pub use quorate_archive_s3::Location;
+
+pub use self::block::Values;
 
 /// A journal export to import.
 #[derive(Debug, Clone)]

@@ -11,8 +11,8 @@ use crate::error::Error;
 use crate::event::{Event, Observer};
 use crate::limit::{self, MAX_VALUE};
 use crate::report::Report;
-use crate::source::{Mode, Opened, Target};
-use crate::{blocking, history, immudb, qldb, rows, table};
+use crate::source::{Mode, Opened, Target, spawn_reading};
+use crate::{history, immudb, qldb, rows, table};
 
 /// What to import.
 #[derive(Clone)]
@@ -57,7 +57,7 @@ pub async fn import(
     ledger.checkpoint(CheckpointOptions::latest()).await?;
     let limit = limit::of_cluster(client).await;
     let max_value = limit.unwrap_or(MAX_VALUE);
-    let opening = blocking::spawn({
+    let opening = spawn_reading({
         let (prefix, observer) = (options.prefix.clone(), Arc::clone(&observer));
         move || open(&source, Target { prefix: &prefix, max_value }, &*observer)
     });

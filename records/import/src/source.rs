@@ -2,11 +2,15 @@
 //!
 //! Contract: a source gives out only what it has checked, and the same unit always has the same entries in the same order.
 
+use std::thread;
+
 use bytes::Bytes;
 use quorate_client::{Hash, PutOptions};
 use quorate_core::entry::MAX_KEY_LEN;
 use quorate_core::seal::{self, PRIVILEGED_PREFIX, SEAL_PREFIX};
 use quorate_keys::registry;
+use tokio::runtime::Handle;
+use tokio::task::{JoinHandle, spawn_blocking};
 
 use crate::amendments::Amendments;
 use crate::error::Error;
@@ -154,4 +158,21 @@ pub(crate) fn ledger_key(prefix: &str, key: &[u8]) -> Result<Bytes, InvalidKey> 
 /// artifact's record could lift an untrust with the importer's right to replace.
 pub(crate) fn put_options(key: &[u8], options: PutOptions) -> PutOptions {
     if registry::is_protected(key) { options.amendment() } else { options }
+}
+
+/// The Ion parser recurses. Without optimisation, the deepest permitted value overflows the 2 MiB of Tokio's threads.
+const STACK_BYTES: usize = 32 << 20;
+
+/// Runs the blocking calls of a source on a thread with a large stack.
+pub(crate) fn spawn_reading<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
+) -> JoinHandle<Result<T, Error>> {
+    let runtime = Handle::current();
+    spawn_blocking(move || {
+        let thread = thread::Builder::new().stack_size(STACK_BYTES).spawn(move || {
+            let _context = runtime.enter();
+            work()
+        });
+        thread.map_err(Error::other)?.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
 }

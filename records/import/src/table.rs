@@ -4,10 +4,8 @@
 
 mod csv;
 mod escapes;
-mod fields;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
-mod header;
 mod input;
 mod jsonl;
 mod keys;

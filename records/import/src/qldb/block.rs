@@ -13,10 +13,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use ion_rs::{Element, Sequence};
-use quorate_client::{Hash, PutOptions};
+use quorate_client::PutOptions;
+use quorate_core::hash::{Hash, sha256};
 
 use super::flaw::Flaw;
-use super::hash::{Tree, join};
 use super::json;
 use crate::amendments::{BLOCK, TABLE_ID};
 use crate::source::{Entry, Unit};
@@ -99,9 +99,7 @@ fn check_revision(revision: &Element, metadata: &Element, stated: Hash) -> Resul
     let metadata_hash = Some(ion_hash(metadata)?);
     let fits = |data_hash| join(data_hash, metadata_hash) == Some(stated);
     // Amazon does not say what a deletion has in the place of its data. None of these is the hash of a document.
-    let nothing = || {
-        [None, Some(quorate_core::hash::sha256(&[])), ion_hash(&Element::null(ion_rs::IonType::Null)).ok()]
-    };
+    let nothing = || [None, Some(sha256(&[])), ion_hash(&Element::null(ion_rs::IonType::Null)).ok()];
     let holds = data_hash.map_or_else(|| nothing().into_iter().any(fits), |hash| fits(Some(hash)));
     if holds { Ok(()) } else { Err(Flaw::RevisionHash) }
 }
@@ -205,4 +203,34 @@ fn ion_hash(value: &Element) -> Result<Hash, Flaw> {
     ion_rs::ion_hash::sha256(value)
         .map(|hash| Hash::new(hash.into()))
         .map_err(|error| Flaw::Unhashable(error.to_string()))
+}
+
+/// QLDB's hash of two hashes, the smaller one first: they compare as signed bytes, from the last one. `None` is QLDB's empty
+/// hash, which leaves the other one as it is.
+pub(super) fn join(one: Option<Hash>, other: Option<Hash>) -> Option<Hash> {
+    let (Some(a), Some(b)) = (one, other) else { return one.or(other) };
+    let order = |hash: Hash| (*hash.as_bytes()).into_iter().rev().map(u8::cast_signed);
+    let (first, second) = if order(a).lt(order(b)) { (a, b) } else { (b, a) };
+    Some(sha256(&[first.as_bytes(), second.as_bytes()]))
+}
+
+/// A Merkle tree in which neighbours are joined, level by level. It keeps one hash for each level.
+#[derive(Default)]
+pub(super) struct Tree {
+    /// The complete subtrees with their heights, highest first.
+    peaks: Vec<(u32, Option<Hash>)>,
+}
+
+impl Tree {
+    pub(super) fn push(&mut self, leaf: Option<Hash>) {
+        let (mut height, mut hash) = (0, leaf);
+        while let Some((_, left)) = self.peaks.pop_if(|peak| peak.0 == height) {
+            (height, hash) = (height + 1, join(left, hash));
+        }
+        self.peaks.push((height, hash));
+    }
+
+    pub(super) fn root(&self) -> Option<Hash> {
+        self.peaks.iter().rev().fold(None, |right, (_, left)| join(*left, right))
+    }
 }

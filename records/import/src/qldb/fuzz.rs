@@ -2,18 +2,16 @@
 //! with the true hash has the true documents.
 #![expect(clippy::unwrap_used, reason = "a panic is a finding")]
 
-use ion_rs::{Element, v1_0::Binary};
+use ion_rs::Element;
+use ion_rs::v1_0::Binary;
 use quorate_core::hash::Hash;
 use serde::de::IgnoredAny;
 
-use super::{
-    block::{self, Reading, Redacted, Values},
-    flaw::Flaw,
-    guard::{self, MAX_DEPTH},
-    hash::join,
-    json,
-    notes::Notes,
-};
+use super::block::{self, Reading, Redacted, Values, join};
+use super::flaw::Flaw;
+use super::guard::{self, MAX_DEPTH};
+use super::json;
+use super::notes::Notes;
 use crate::source::{Entry, Unit};
 
 const VALUES: &str = "a::{b:-5d-3,'c':[1.5e0,2017-08-21T,null.int],d:(+ '''e''' \"\\\"\")} // f\n{{//8=}} {{\"g\"}} /* h */ $4 '\\ud83d\\ude00\\U0001f600'";

@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::display;
 
-use super::header;
 use super::input::{Input, Row, RowSink};
 use super::records::{Cell, Dialect, Record, Records};
 use crate::error::Error;
@@ -115,7 +114,7 @@ impl Layout {
         };
         let (line, first) = (self.header, next());
         if !self.dialect.columns.is_empty() {
-            if !self.dialect.has_no_header && header::looks_like_names(&first, &next()) {
+            if !self.dialect.has_no_header && looks_like_names(&first, &next()) {
                 let cells = display::shorten(&first.join(", "), 200);
                 return Err(Error::rejected(
                     format!("the first row of {} looks like a header ({cells})", input.name),
@@ -132,11 +131,11 @@ impl Layout {
         let names = display::shorten(&self.names.join(", "), 200);
         let doubt = format!("the header looks like a row of data ({names})");
         let next = "give --columns if the file has no header, or --header if this is one";
-        match header::looks_like_data(&self.names, &first) {
+        match looks_like_data(&self.names, &first) {
             _ if self.dialect.has_header => Ok(()),
             true => Err(input.refuse(line, &doubt, next)),
             // With row numbers, no name confirms the header.
-            false if self.key.is_empty() && !header::looks_like_names(&self.names, &first) => {
+            false if self.key.is_empty() && !looks_like_names(&self.names, &first) => {
                 Err(input.refuse(line, &format!("nothing shows that this is the header ({names})"), next))
             }
             false => Ok(()),
@@ -278,4 +277,48 @@ fn filled(record: &Record) -> usize {
 fn column(names: &[String], wanted: &str) -> Option<usize> {
     let exact = names.iter().position(|name| name == wanted);
     exact.or_else(|| names.iter().position(|name| name.eq_ignore_ascii_case(wanted)))
+}
+
+/// What a cell looks like. A header is told from a row of data by the shapes of their cells.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Shape {
+    Empty,
+    Number,
+    /// A date, a time, an IP address or a UUID.
+    Code,
+    Email,
+    Text,
+}
+
+fn shape(cell: &str) -> Shape {
+    let cell = cell.trim();
+    let consists_of = |others: &str| {
+        cell.contains(|c: char| c.is_ascii_digit())
+            && cell.chars().all(|c| c.is_ascii_digit() || others.contains(c))
+    };
+    match cell {
+        "" | "\\N" | "NULL" => Shape::Empty,
+        _ if consists_of(".,-+") && !cell[1..].contains('-') => Shape::Number,
+        _ if consists_of(".,-+:/ TZ") || (cell.len() >= 32 && consists_of("abcdefABCDEF-")) => Shape::Code,
+        _ if cell.split_once('@').is_some_and(|(user, host)| !user.is_empty() && host.contains('.')) => {
+            Shape::Email
+        }
+        _ => Shape::Text,
+    }
+}
+
+fn is_value(cell: &str) -> bool {
+    !matches!(shape(cell), Shape::Empty | Shape::Text)
+}
+
+/// Whether a supposed header has a number or a date, or repeats a cell of the row below it.
+fn looks_like_data(names: &[String], row: &[String]) -> bool {
+    names.iter().any(|name| is_value(name))
+        || names.iter().zip(row).any(|(name, cell)| !name.is_empty() && name == cell.trim())
+}
+
+/// Whether a supposed row has only text, although the row below it has numbers or dates.
+fn looks_like_names(first: &[String], second: &[String]) -> bool {
+    !first.iter().any(|cell| is_value(cell))
+        && first.iter().zip(second).any(|(name, cell)| shape(name) == Shape::Text && is_value(cell))
 }

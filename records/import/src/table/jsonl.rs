@@ -7,8 +7,8 @@ use std::io::{BufRead as _, BufReader};
 
 use quorate_core::display;
 use serde::de::IgnoredAny;
+use serde_json::Deserializer;
 
-use super::fields;
 use super::input::{Input, Row, RowSink, Text, line_feeds, read_failed};
 use crate::error::Error;
 use crate::event::{Event, Observer};
@@ -107,7 +107,7 @@ impl<'a> Scanner<'a> {
     /// Reads the name of a field, and its colon.
     fn name(&mut self) -> Result<String, Error> {
         self.peek()?;
-        match fields::string(&self.value(self.input.max_value)?) {
+        match string(&self.value(self.input.max_value)?) {
             Some(name) if self.accept(b':')? => Ok(name),
             _ => Err(self.refuse("this is not the name of a field")),
         }
@@ -141,8 +141,8 @@ impl<'a> Scanner<'a> {
     fn row(&mut self, key: &[String]) -> Result<Row, Error> {
         let line = self.line;
         let value = self.value(self.input.max_value)?;
-        let refuse = |problem: fields::KeyFieldError<'_>| {
-            let wrapped = fields::array_of_objects(&value).map_or_else(String::new, |name| {
+        let refuse = |problem: KeyFieldError<'_>| {
+            let wrapped = array_of_objects(&value).map_or_else(String::new, |name| {
                 format!(
                     "if the rows are the elements of that object's array, give --rows {}; otherwise ",
                     display::line(&name)
@@ -152,7 +152,7 @@ impl<'a> Scanner<'a> {
                 "name the field that identifies a row with --key (a.b for b within a), or give --row-numbers";
             self.input.refuse(line, &problem.to_string(), &(wrapped + next))
         };
-        let key = key.iter().map(|name| fields::key_part(&value, name).map_err(refuse));
+        let key = key.iter().map(|name| key_part(&value, name).map_err(refuse));
         Ok(Row { line, key: key.collect::<Result<_, _>>()?, value })
     }
 
@@ -218,4 +218,65 @@ impl<'a> Scanner<'a> {
         let problem = "the file ends within an array or an object";
         self.input.refuse(self.line, problem, "it was cut off: export the table again")
     }
+}
+
+#[derive(Debug, thiserror::Error)]
+enum KeyFieldError<'a> {
+    #[error("{name} is {value}, and a key must be an integer or a string of whole characters")]
+    WrongType { name: &'a str, value: String },
+    #[error("the object has no field {name}; it has: {fields}")]
+    Missing { name: &'a str, fields: String },
+}
+
+/// The text of the field `name` of a valid object. `a.b` is the field with that name, or else `b` within `a`.
+fn key_part<'a>(object: &[u8], name: &'a str) -> Result<String, KeyFieldError<'a>> {
+    let Some(value) = get(object, name).or_else(|| name.split('.').try_fold(object, get)) else {
+        let names: Vec<String> = fields(object).filter_map(|(name, _)| string(name)).take(300).collect();
+        return Err(KeyFieldError::Missing { name, fields: display::shorten(&names.join(", "), 300) });
+    };
+    let digits = value.strip_prefix(b"-").unwrap_or(value);
+    if digits.iter().all(u8::is_ascii_digit) {
+        return Ok(String::from_utf8_lossy(value).into_owned());
+    }
+    let shown = || display::shorten(&String::from_utf8_lossy(value), 80);
+    string(value).ok_or_else(|| KeyFieldError::WrongType { name, value: shown() })
+}
+
+/// The name of the first field that is an array of objects.
+fn array_of_objects(object: &[u8]) -> Option<String> {
+    let has_objects = |value: &[u8]| {
+        value.strip_prefix(b"[").is_some_and(|items| items.trim_ascii_start().starts_with(b"{"))
+    };
+    fields(object).find(|(_, value)| has_objects(value)).and_then(|(name, _)| string(name))
+}
+
+fn string(json: &[u8]) -> Option<String> {
+    serde_json::from_slice(json).ok()
+}
+
+/// Of several fields with one name, the last counts, as in JavaScript.
+fn get<'a>(object: &'a [u8], wanted: &str) -> Option<&'a [u8]> {
+    let is_wanted = |name: &[u8]| match name.contains(&b'\\') {
+        true => string(name).as_deref() == Some(wanted),
+        false => name.get(1..name.len() - 1) == Some(wanted.as_bytes()),
+    };
+    fields(object).filter(|(name, _)| is_wanted(name)).last().map(|(_, value)| value)
+}
+
+/// The name and the value of each field, as JSON, without building the object in memory. Anything but an object has none.
+///
+/// A parsed object takes up to a hundred times the space of its text. Skipping values also accepts all that
+/// `JSON.stringify` writes, such as half a surrogate pair or deep nesting, which `serde_json::Value` rejects.
+fn fields(object: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
+    let mut rest = if object.starts_with(b"{") { object } else { &[] };
+    // Takes the value after the next `{`, `:` or `,`.
+    let mut next = move || {
+        let text = rest.trim_ascii_start().get(1..)?.trim_ascii_start();
+        let mut values = Deserializer::from_slice(text).into_iter::<IgnoredAny>();
+        values.next()?.ok()?;
+        let value;
+        (value, rest) = text.split_at(values.byte_offset());
+        Some(value)
+    };
+    std::iter::from_fn(move || Some((next()?, next()?)))
 }

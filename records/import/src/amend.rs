@@ -1,6 +1,7 @@
-//! Deletes the documents of tables that QLDB dropped, and restores them if a later export undrops the table.
+//! Applies what later blocks of QLDB say about earlier ones. It deletes the documents of tables that QLDB dropped, restores them if a
+//! later export undrops the table, and finds imported revisions that QLDB has redacted since.
 //!
-//! The journal has no revisions for either event, and the documents may have come from an earlier export. So both steps
+//! The journal has no revisions for a drop or its reversal, and the documents may have come from an earlier export. So both steps
 //! work from the ledger, and can be repeated after a crash.
 //!
 //! Contract: a deletion is committed together with a record, `CURSOR/dropped/HASH_OF_KEY`, whose value is the document's
@@ -15,7 +16,7 @@ use quorate_core::display;
 use quorate_core::hash::sha256;
 use quorate_keys::Key;
 
-use crate::amendments::{Amendments, BLOCK, TABLE_ID, TableChange, origin};
+use crate::amendments::{Amendments, BLOCK, Redaction, TABLE_ID, TableChange, origin};
 use crate::batch::Job;
 use crate::error::Error;
 use crate::event::Event;
@@ -27,7 +28,7 @@ const WRITES: usize = 1_000;
 const BYTES: usize = 2 << 20;
 
 /// Deletes the documents of the tables that are dropped at the end of the source.
-pub(crate) async fn delete(job: &Job<'_>, cursor: &Key, report: &mut Report) -> Result<(), Error> {
+pub(crate) async fn delete_dropped(job: &Job<'_>, cursor: &Key, report: &mut Report) -> Result<(), Error> {
     let Some(amendments) = &job.source.amendments else { return Ok(()) };
     let names = amendments.tables.iter().filter_map(|(_, change)| match change {
         TableChange::Drop { name } => Some(name),
@@ -79,7 +80,7 @@ async fn delete_table(
 
 /// Restores the documents of undropped tables. This comes before the new blocks, which may update or delete them.
 #[expect(clippy::disallowed_methods, reason = "the keys come from the source")]
-pub(crate) async fn restore(job: &Job<'_>, cursor: &Key, report: &mut Report) -> Result<(), Error> {
+pub(crate) async fn restore_undropped(job: &Job<'_>, cursor: &Key, report: &mut Report) -> Result<(), Error> {
     let Some(amendments) = job.source.amendments.as_ref().filter(|_| !job.dry_run) else { return Ok(()) };
     if !amendments.tables.iter().any(|(_, change)| matches!(change, TableChange::Undrop { .. })) {
         return Ok(());
@@ -127,6 +128,36 @@ fn options_of(value: &Value) -> PutOptions {
 async fn commit(job: &Job<'_>, transaction: Transaction, report: &mut Report) -> Result<(), Error> {
     if !transaction.is_empty() {
         report.committed(job.ledger.commit(transaction).await?);
+    }
+    Ok(())
+}
+
+/// Notes each redacted revision whose data the ledger holds, or may hold.
+///
+/// The importer does not erase them: erasure is irreversible, and needs a role that an import does not have.
+pub(crate) async fn find_redacted(job: &Job<'_>, report: &mut Report) -> Result<(), Error> {
+    let redactions = job.source.amendments.iter().flat_map(|amendments| &amendments.redactions);
+    for Redaction { block, document, table } in redactions {
+        let Some(table) = table else {
+            report.omissions.push(format!(
+                "QLDB redacted the revision of the document {document} in block {block}, which is not in this export: \
+                 if it was imported earlier, erase it with `quorate erase`"
+            ));
+            continue;
+        };
+        let key = format!("{}{table}/{document}", job.prefix);
+        let mut writes = job.ledger.history(&key).stream();
+        while let Some(write) = writes.try_next().await? {
+            let value = write.value.filter(|value| !value.value.is_empty());
+            if value.as_ref().and_then(origin).is_some_and(|(written_in, _)| written_in == *block) {
+                report.unerased.push(format!(
+                    "QLDB has redacted a revision that was imported earlier, and the ledger still holds its data: run \
+                     `quorate erase {} --revision {}`",
+                    display::line(&key),
+                    write.revision
+                ));
+            }
+        }
     }
     Ok(())
 }
