@@ -21,7 +21,6 @@ mod continuity;
 mod database;
 mod documents;
 mod error;
-mod follow;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
 mod impact;
@@ -30,7 +29,6 @@ mod json;
 mod loss;
 mod migration;
 mod mirror;
-mod parameter;
 mod rows;
 mod schema;
 mod scope;

@@ -11,7 +11,6 @@
 mod document;
 mod examiner;
 mod findings;
-mod near;
 mod nesting;
 mod pods;
 mod reader;

@@ -8,10 +8,9 @@ use quorate_core::name::LedgerName;
 use quorate_core::position::Micros;
 use quorate_core::system::dropped::dropped_key;
 use quorate_trail::offline::log_key_receipt;
-use quorate_trail::{Link, Trail};
+use quorate_trail::{Link, Trail, names};
 
 use super::coverage::{Coverage, Status};
-use super::first_ledger::export_first;
 use super::rotations::{Rotations, name_of, system_key, unproven};
 use crate::erasures::StandIns;
 use crate::error::ExportError;
@@ -190,4 +189,43 @@ async fn link_to(
         }
     }
     Ok(None)
+}
+
+/// Exports a range that needs neither a later ledger nor the control ledger.
+///
+/// `rotations` is `None` if they cannot be read, or if the ledger cannot be rotated.
+async fn export_first(
+    output: &mut Output<'_, impl Write, impl Write, impl FnMut(u64, u64)>,
+    ledger: &Ledger,
+    rotations: Option<Rotations>,
+) -> Result<Summary, ExportError> {
+    let bounds = Box::pin(bounds(ledger, &output.times)).await?;
+    let mut claim = bounds.summary(&output.times, output.streams)?;
+    match rotations.as_ref().map(|rotations| &rotations.status) {
+        Some(Status::Current { until }) => _ = claim.limit_idleness(*until),
+        None if names::check(ledger.name()).is_ok() => {
+            claim.is_rotation_unknown = claim.limit_idleness(Micros::new(0));
+        }
+        // The range is of this ledger alone.
+        _ => {}
+    }
+    // Up to its last leaf, a ledger shows by itself that it was current.
+    let rotations = rotations.filter(|it| it.is_rotated() || claim.complete_until > claim.last);
+    let mut header = Header {
+        since: output.times.start,
+        // The proof states no end time that it cannot support.
+        until: (claim.end != End::Open).then_some(output.times.end),
+        streams: output.streams.clone(),
+        system: None,
+        subject: Subject::Log,
+    };
+    if rotations.is_some() {
+        header.system = Some(system_key(ledger.client()).await?);
+        header.subject = Subject::Ledger(name_of(ledger.name())?);
+    }
+    output.begin(header)?;
+    rotations.iter().flat_map(|it| &it.records).try_for_each(|record| output.record(record))?;
+    let Summary { transactions, rows, erased, .. } =
+        Box::pin(output.section(ledger, "", bounds, None)).await?;
+    Ok(Summary { transactions, rows, erased, ..claim })
 }

@@ -5,12 +5,10 @@
 
 mod coverage;
 mod export;
-mod first_ledger;
 mod records;
 mod rotations;
-mod system;
 mod verify;
 
 pub use export::{export, export_streams};
-pub(crate) use system::system_signers;
+pub(crate) use verify::system_signers;
 pub(crate) use verify::{verify, verify_ledger};
