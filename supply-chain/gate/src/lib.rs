@@ -12,7 +12,6 @@ pub mod break_glass;
 mod cache;
 mod deadline;
 mod error;
-mod exempt_images;
 pub mod explanation;
 mod failover;
 mod gate;

@@ -13,7 +13,6 @@ use quorate_verdict::gate::{Action, ApprovalRule, AttestationRule, Components, G
 use serde::{Deserialize, Deserializer, de};
 
 use crate::error::ConfigError;
-use crate::exempt_images;
 
 /// Nodes sign an idle ledger again only after 10 seconds, and clocks differ.
 const MIN_MAX_AGE: Duration = Duration::from_secs(30);
@@ -70,7 +69,7 @@ pub fn parse_policy(text: &str) -> Result<GatePolicy, String> {
     }
     policy.approvals.iter().try_for_each(validate_approvals)?;
     policy.attestations.iter().try_for_each(validate_attestation)?;
-    policy.exempt_images.iter().try_for_each(|pattern| exempt_images::validate(pattern))?;
+    policy.exempt_images.iter().try_for_each(|pattern| validate_exempt_image(pattern))?;
     Ok(policy)
 }
 
@@ -132,6 +131,33 @@ fn validate_attestation(rule: &AttestationRule) -> Result<(), String> {
         return Err("attestations: repository must not name a ref; use the key ref".to_owned());
     }
     Ok(())
+}
+
+/// Validates the patterns of the images that a policy exempts from its requirements.
+///
+/// The host is literal and ends with a slash, so a wildcard cannot match another registry.
+fn validate_exempt_image(pattern: &str) -> Result<(), String> {
+    let (host, path) = pattern.split_once('/').unwrap_or(("", pattern));
+    let consists_of = |text: &str, others: &str| {
+        text.chars().all(|it| it.is_ascii_lowercase() || it.is_ascii_digit() || others.contains(it))
+    };
+    let problem = if host.contains('*') {
+        "has a wildcard in its host; list each registry"
+    } else if host != "localhost" && !host.contains(['.', ':']) {
+        "must begin with a registry's host, as in docker.io/library/auto"
+    } else if path.contains([':', '@']) {
+        "must not have a tag or a digest, because a runtime ignores the tag of an image that has a digest"
+    } else if !consists_of(host, ".-:[]") || !consists_of(path, "._-/*") || path.split('/').any(str::is_empty)
+    {
+        "is not the lowercase name of a repository, in which * matches any text"
+    } else if matches!(host, "index.docker.io" | "registry-1.docker.io") {
+        "would match nothing; write the host as docker.io"
+    } else if host == "docker.io" && !path.contains(['/', '*']) {
+        "would match nothing; official images are below docker.io/library/"
+    } else {
+        return Ok(());
+    };
+    Err(format!("exempt_images: {pattern:?} {problem}"))
 }
 
 #[cfg(test)]

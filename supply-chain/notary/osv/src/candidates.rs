@@ -14,8 +14,7 @@ use crate::affected::Affected;
 use crate::ecosystem;
 use crate::record::Record;
 use crate::report::{Problem, Report};
-use crate::selection::Selection;
-use crate::wanted::{Wanted, union};
+use crate::wanted::{Selection, Wanted, union};
 
 enum Choice {
     Import(Box<Advisory>),

@@ -13,8 +13,7 @@ use crate::candidates::Candidates;
 use crate::files;
 use crate::record::Record;
 use crate::report::{Problem, Report};
-use crate::selection::Selection;
-use crate::wanted::Wanted;
+use crate::wanted::{Selection, Wanted};
 
 /// The most advisories in one call to the ledger.
 const BATCH: usize = 4_000;

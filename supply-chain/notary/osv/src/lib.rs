@@ -18,12 +18,10 @@ pub mod fuzz;
 mod import;
 mod record;
 mod report;
-mod selection;
-mod stream;
 mod values;
 mod wanted;
 
 pub use ecosystem::check_ecosystem;
 pub use import::{Progress, import};
 pub use report::{Problem, Problems, Report};
-pub use selection::Selection;
+pub use wanted::Selection;

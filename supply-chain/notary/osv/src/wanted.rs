@@ -4,7 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_notary::rule::{Names, Selected};
 
-use crate::selection::Selection;
+/// Which advisories to import besides malware reports and those that the ledger follows.
+#[derive(Debug, Clone, Default)]
+pub struct Selection {
+    /// The ids or aliases of vulnerabilities.
+    pub ids: Vec<String>,
+    /// Ecosystems or releases, such as `npm` or `Debian:12`. If empty, all are selected.
+    pub ecosystems: Vec<String>,
+}
 
 pub(crate) struct Wanted {
     all: Vec<Vulnerability>,

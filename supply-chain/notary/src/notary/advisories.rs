@@ -1,16 +1,18 @@
-//! States, lists and lifts the version ranges of advisories.
+//! States, lists and lifts the version ranges of advisories, finds advisories by any of their names, and remembers the
+//! vulnerabilities that imports follow.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_client::{Committed, Error as ClientError, PutOptions, Transaction};
 use quorate_core::hash::sha256;
-use quorate_keys::registry::RANGE;
-use quorate_verdict::rule::{AdvisoryRange, Decision, Lifts, Names, SelectionChange, StatedRange};
+use quorate_keys::registry::{ADVISORY, RANGE, SELECTION};
+use quorate_verdict::rule::{
+    AdvisoryRange, Decision, Facts, Lifts, Names, Selected, SelectionChange, StatedRange,
+};
 use quorate_verdict::{Artifact, Identity, Kind, Package, PackageRange, Record, Status};
 
 use super::handle::{BATCH, Notary};
 use super::lookup::Lookup;
-use super::names::put_selection;
 use super::replay::transaction_key;
 use super::write::Recorded;
 use crate::error::{AdvisoryError, Error};
@@ -207,6 +209,28 @@ impl Notary {
             result => result?,
         })
     }
+
+    /// The vulnerabilities that imports follow by name.
+    pub async fn selected(&self) -> Result<Vec<Selected>, Error> {
+        Lookup::new(self).quiet().complete(Facts::selected).await
+    }
+
+    /// Makes later imports follow these vulnerabilities. Returns whether the caller may do that: it needs the right to lift.
+    pub async fn select(&self, selects: Vec<Selected>) -> Result<bool, Error> {
+        let change = SelectionChange { selects, ..SelectionChange::default() };
+        match self.ledger.commit(put_selection(Transaction::new(), &change)).await {
+            Err(error) if error.is_sealed() || error.needs_signature() => Ok(false),
+            result => Ok(result.map(|_| true)?),
+        }
+    }
+
+    /// The advisories that have `name` as their id or as an alias. This reads the decisions of all advisories.
+    pub(super) async fn advisories_called(&self, name: &str) -> Result<Vec<Names>, Error> {
+        let mut found = Vec::new();
+        let keep = |names: Vec<Names>| found.extend(names.into_iter().filter(|it| it.is_called(name)));
+        self.survey(ADVISORY.prefix(), Facts::names, keep).await?;
+        Ok(found)
+    }
 }
 
 /// The range that withdrawing an artifact states, unless it is withdrawn by a record of its own.
@@ -285,4 +309,9 @@ pub(super) fn put_decision(transaction: Transaction, decision: &Decision) -> Tra
 
 pub(super) fn encode(value: &impl serde::Serialize) -> Vec<u8> {
     serde_json::to_vec(value).expect("an advisory contains only strings and numbers")
+}
+
+fn put_selection(transaction: Transaction, change: &SelectionChange) -> Transaction {
+    let value = serde_json::to_vec(change).expect("a selection contains only strings");
+    transaction.put_reserved(SELECTION.key(""), value, PutOptions::new().content_type(Record::CONTENT_TYPE))
 }

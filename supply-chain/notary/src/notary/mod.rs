@@ -18,7 +18,6 @@ mod list;
 mod lookup;
 mod memo;
 mod migrate;
-mod names;
 mod notarize;
 mod people;
 mod provenance;

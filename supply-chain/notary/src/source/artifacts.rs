@@ -5,10 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_core::hash::Hash;
 use quorate_verdict::{Artifact, Identity, Kind};
 
-use super::collect::collect;
+use super::collect::{Unchecked, collect};
 use super::digest::{blocking, digest_all};
 use super::parse::Source;
-use super::unchecked::Unchecked;
 use crate::error::Error;
 use crate::observer::{Notice, Observer, Progress, Stage};
 

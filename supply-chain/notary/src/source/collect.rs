@@ -11,7 +11,6 @@ use quorate_verdict::{Artifact, Identity, Kind, Package, hash_list};
 use super::digest::{self, Found};
 use super::exclude::Excludes;
 use super::parse::{Source, parse_package};
-use super::unchecked::{Unchecked, uncovered};
 use super::{folder, git};
 use crate::error::{Error, SourceError};
 use crate::observer::{Notice, Skipped};
@@ -238,6 +237,41 @@ fn entries(directory: &Path) -> Result<Vec<PathBuf>, Error> {
     }
     names.sort_by(|one, other| other.cmp(one));
     Ok(names.into_iter().map(|name| directory.join(name)).collect())
+}
+
+/// A directory entry whose contents were not hashed, so that a check of the directory's files says nothing about it.
+///
+/// Links are never followed, because they can lead anywhere. A link to something that is checked anyway, such as `libz.so` beside
+/// `libz.so.1`, needs no check of its own. Any other link could have replaced a trusted file.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Unchecked {
+    /// The path as it was found.
+    pub path: PathBuf,
+    /// An explanation for users. It can quote the target of a link, so escape it before displaying it.
+    pub reason: String,
+}
+
+/// Returns the special files, and the links whose targets are not among the `checked` files and directories.
+fn uncovered<'a>(
+    links: &[PathBuf],
+    special: &[PathBuf],
+    checked: impl Iterator<Item = &'a PathBuf>,
+) -> Vec<Unchecked> {
+    let mut unchecked = Vec::new();
+    if !links.is_empty() {
+        let checked: BTreeSet<PathBuf> = checked.filter_map(|path| fs::canonicalize(path).ok()).collect();
+        for link in links {
+            let reason = match fs::canonicalize(link) {
+                Ok(target) if checked.contains(&target) => continue,
+                Ok(target) => format!("a symbolic link to {}, which was not checked", target.display()),
+                Err(error) => format!("a symbolic link that cannot be resolved: {error}"),
+            };
+            unchecked.push(Unchecked { path: link.clone(), reason });
+        }
+    }
+    let reason = "a socket, a pipe or a device, which has no bytes to hash";
+    unchecked.extend(special.iter().map(|path| Unchecked { path: path.clone(), reason: reason.to_owned() }));
+    unchecked
 }
 
 #[cfg(test)]

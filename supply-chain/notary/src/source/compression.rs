@@ -2,13 +2,13 @@
 //!
 //! Contract: memory is bounded, and every concatenated stream is read, so nothing that another tool would unpack is missed.
 
-use std::io::{self, BufReader, Read};
+use std::io::{self, BufRead, BufReader, Read};
 
 use bzip2::bufread::MultiBzDecoder;
 use flate2::bufread::MultiGzDecoder;
 use lzma_rust2::XzReader;
-
-use super::zstd::Frames;
+use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
+use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 
 const BUFFER: usize = 256 << 10;
 /// The memory limit of the xz decoder. `xz -9` needs 65 MiB.
@@ -53,4 +53,41 @@ pub(super) fn unpack<'a>(mut from: impl Read + 'a) -> io::Result<Box<dyn Read + 
         Some(Format::Bzip2) => Box::new(MultiBzDecoder::new(whole)),
         None => Box::new(whole),
     })
+}
+
+/// All frames of a Zstandard stream as one reader. A layer in `zstd:chunked` has a frame for each file, and some to skip.
+struct Frames<R> {
+    from: R,
+    frame: FrameDecoder,
+}
+
+impl<R> Frames<R> {
+    fn new(from: R) -> Self {
+        Self { from, frame: FrameDecoder::new() }
+    }
+}
+
+impl<R: BufRead> Read for Frames<R> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        while self.frame.can_collect() == 0 {
+            if !self.frame.is_finished() {
+                let one = BlockDecodingStrategy::UptoBlocks(1);
+                self.frame.decode_blocks(&mut self.from, one).map_err(io::Error::other)?;
+                continue;
+            }
+            if self.from.fill_buf()?.is_empty() {
+                return Ok(0);
+            }
+            match self.frame.reset(&mut self.from) {
+                Err(FrameDecoderError::ReadFrameHeaderError(ReadFrameHeaderError::SkipFrame {
+                    length,
+                    ..
+                })) => {
+                    io::copy(&mut self.from.by_ref().take(length.into()), &mut io::sink())?;
+                }
+                begun => begun.map_err(io::Error::other)?,
+            }
+        }
+        self.frame.read(into)
+    }
 }

@@ -13,11 +13,9 @@ mod package_file;
 mod parse;
 #[cfg(feature = "repositories")]
 mod repository;
-mod unchecked;
-mod zstd;
 
 pub use artifacts::Artifacts;
-pub use collect::{ParsedSbom, identify, parse_sbom};
+pub use collect::{ParsedSbom, Unchecked, identify, parse_sbom};
 pub use digest::other_digests;
 pub(crate) use digest::{OTHER_DIGEST_LENGTHS, blocking};
 #[cfg(feature = "fuzzing")]
@@ -32,4 +30,3 @@ pub(crate) use parse::printed_digest;
 pub use repository::fuzz_repository_metadata;
 #[cfg(feature = "repositories")]
 pub use repository::{Keyring, RepositoryPlace, Signers};
-pub use unchecked::Unchecked;

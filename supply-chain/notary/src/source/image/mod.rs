@@ -8,7 +8,6 @@
 //! configuration, because some runtimes omit that comparison when they pull. Only a caller that passes [`Layers::Skip`] takes
 //! over that duty.
 
-mod attachment;
 mod blobs;
 mod daemon;
 mod documents;

@@ -15,7 +15,6 @@ use serde::Deserialize;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 
-use super::credential::Credential;
 use super::reference::{DOCKER_HUB, RegistryImage, canonical_host};
 use super::settings::{Settings, unusable};
 use crate::error::ImageError;
@@ -46,6 +45,19 @@ struct Entry {
 struct HelperResponse {
     username: String,
     secret: String,
+}
+
+/// Credentials for a registry. It does not implement `Debug`, so that it cannot be logged by accident.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) enum Credential {
+    Password {
+        username: String,
+        password: String,
+    },
+    /// An OAuth 2 refresh token, which the token service exchanges for an access token.
+    IdentityToken(String),
+    /// An access token, which is sent to the registry as it is.
+    RegistryToken(String),
 }
 
 /// The credentials in a Kubernetes pull secret. Credential helpers that it names are never run.

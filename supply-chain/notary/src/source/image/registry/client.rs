@@ -14,9 +14,8 @@ use reqwest::header::{HeaderMap, HeaderValue, LINK, WWW_AUTHENTICATE};
 use reqwest::{Method, StatusCode, Url};
 use serde_json::Value;
 
-use super::auth_files::{self, PullSecret};
+use super::auth_files::{self, Credential, PullSecret};
 use super::connections::{Authorization, Connection};
-use super::credential::Credential;
 use super::reference::RegistryImage;
 use super::route::Route;
 use super::settings::Settings;

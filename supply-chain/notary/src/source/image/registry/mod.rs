@@ -11,8 +11,6 @@
 mod auth_files;
 mod client;
 mod connections;
-mod credential;
-mod download;
 #[cfg(feature = "repositories")]
 mod fetch;
 #[cfg(feature = "fuzzing")]

@@ -4,7 +4,9 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use quorate_core::text::restore;
 use reqwest::{Certificate, Identity};
+use serde::de::DeserializeOwned;
 
 use super::route::Server;
 use super::transport::Tls;
@@ -104,6 +106,17 @@ pub(super) fn files(directory: &Path) -> Result<Vec<PathBuf>, ImageError> {
 
 pub(super) fn unusable(path: &Path, problem: impl ToString) -> ImageError {
     ImageError::RegistrySettings { path: path.to_owned(), problem: problem.to_string() }
+}
+
+/// Reads the TOML files that configure mirrors.
+pub(super) fn read_toml<T: DeserializeOwned>(path: &Path) -> Result<T, ImageError> {
+    let bytes = fs::read(path).map_err(|error| unusable(path, error))?;
+    let text = restore(&bytes);
+    toml::from_slice(&text).map_err(|error| {
+        let before = text.iter().take(error.span().map_or(0, |span| span.start));
+        let line = before.filter(|byte| **byte == b'\n').count() + 1;
+        unusable(path, format!("line {line} is not valid TOML, or has a value that its key does not take"))
+    })
 }
 
 #[cfg(test)]

@@ -9,8 +9,7 @@ use toml::Spanned;
 
 use super::super::reference::RegistryImage;
 use super::super::route::Route;
-use super::super::settings::unusable;
-use super::files::read_toml;
+use super::super::settings::{read_toml, unusable};
 use crate::error::ImageError;
 
 #[derive(Deserialize)]

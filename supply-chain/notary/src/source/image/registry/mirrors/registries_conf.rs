@@ -6,8 +6,7 @@ use serde::Deserialize;
 
 use super::super::reference::RegistryImage;
 use super::super::route::Route;
-use super::super::settings::{files, unusable};
-use super::files::read_toml;
+use super::super::settings::{files, read_toml, unusable};
 use crate::error::ImageError;
 
 #[derive(Deserialize)]
