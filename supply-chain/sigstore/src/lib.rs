@@ -15,12 +15,10 @@
 
 #![deny(missing_docs)]
 
-mod attached;
 mod attestation;
 mod authenticate;
 mod consequences;
 mod error;
-mod exposure;
 mod format;
 mod listing;
 mod log;
@@ -33,9 +31,8 @@ mod tests;
 
 pub use attestation::{Attestation, Attestations};
 pub use authenticate::{CheckedBundle, authenticate};
-pub use consequences::Consequences;
+pub use consequences::{Consequences, Exposure, SignedArtifact};
 pub use error::Error;
-pub use exposure::{Exposure, SignedArtifact};
 pub use format::bundle::Bundle;
 pub use format::document::{Document, Format};
 pub use format::entry::{Entry, Submission};

@@ -15,6 +15,5 @@ pub(crate) mod setup;
 pub(crate) mod signers;
 mod signers_in_force;
 pub(crate) mod succession;
-mod tiles;
 pub(crate) mod verify;
 mod view;
