@@ -14,7 +14,6 @@ mod error;
 mod interval;
 mod order;
 mod range;
-mod shorthand;
 mod typed;
 mod vers;
 

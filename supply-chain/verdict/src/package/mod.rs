@@ -5,14 +5,12 @@
 //! Two URLs that match always have the same [`Package::index_name`].
 
 mod ecosystem;
-mod heap;
 mod matching;
 mod name;
 mod qualifiers;
 mod range;
 mod release;
 mod source;
-mod stream;
 mod url;
 mod version;
 

@@ -8,16 +8,16 @@ use std::fmt;
 use std::ops::Bound;
 
 use percent_encoding::percent_decode_str;
-pub use quorate_versions::{Coverage, Doubt, RangeError};
 use quorate_versions::{Range, compare, is_range, order_of};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use super::name::Major;
-use super::qualifiers::Qualifiers;
+use super::qualifiers::{Qualifiers, Stream};
 use super::release::Release;
-use super::stream::Stream;
 use super::url::Package;
 use super::version::{Version, is_placeholder};
+
+pub use quorate_versions::{Coverage, Doubt, RangeError};
 
 /// Some or all versions of a package.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -10,8 +10,9 @@ use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode
 use quorate_core::hash::{Hash, sha256};
 
 use super::ecosystem::Ecosystem;
-use super::qualifiers::{self, Qualifiers};
-use super::stream::Stream;
+use super::qualifiers::{self, Qualifiers, Stream};
+use super::release::Release;
+use crate::allowance::{Heap, allocation};
 
 /// A normalized package URL.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -187,6 +188,14 @@ impl fmt::Display for Package {
             }
         }
         Ok(())
+    }
+}
+
+impl Heap for Package {
+    fn heap(&self) -> usize {
+        let release = self.qualifiers.release.as_ref().map_or(0, Release::heap);
+        let stream = self.qualifiers.stream.as_ref().map_or(0, |stream| allocation(stream.as_str().len()));
+        self.path.heap() + self.version.heap() + self.subpath.heap() + release + stream
     }
 }
 

@@ -10,12 +10,14 @@ use quorate_core::hash::{Hash, sha256};
 use quorate_core::mark::{Authority, Mark};
 use quorate_core::position::{LogIndex, Micros};
 use quorate_core::seal::is_amendment;
-use quorate_keys::registry::{ATTESTATION, ATTESTATION_DOCUMENT, RETRACTIONS, SBOM};
+use quorate_keys::registry::{
+    ADVISORY, ATTESTATION, ATTESTATION_DOCUMENT, EXCEPTION, RANGE, RETRACTIONS, SBOM,
+};
 
+use super::advisory::{AdvisoryRange, Decision, StatedRange};
 use super::aliases::Aliases;
 use super::facts::Facts;
 use super::history::{Content, Write};
-use super::lost_ranges::{LostRanges, TouchedRanges};
 use super::needs::Needs;
 use super::parsed_file::ParsedFile;
 use super::profile::Profile;
@@ -292,5 +294,68 @@ impl Facts {
         let artifact =
             package.map_or_else(|| Artifact::from_hash(key), |it| Artifact::from_package(it, Kind::Package));
         Artifact { aliases, ..artifact }
+    }
+}
+
+/// The keys that a lost transaction wrote, or whose writes a lost retraction concerns.
+#[derive(Debug, Default)]
+struct TouchedRanges {
+    ranges: BTreeSet<String>,
+    decisions: BTreeSet<String>,
+    exceptions: BTreeSet<String>,
+}
+
+/// What a lost history held about version ranges.
+#[derive(Debug, Default)]
+pub struct LostRanges {
+    /// Those in force at the end, and those that were lost even if they were lifted. A lift is lost like any other approval.
+    pub ranges: Vec<AdvisoryRange>,
+    /// The keys of the exceptions that may have been ended.
+    pub exceptions: Vec<String>,
+    /// The keys with a value that may have been a range.
+    unreadable: Vec<String>,
+}
+
+impl TouchedRanges {
+    fn touch(&mut self, key: &str) {
+        let families =
+            [(RANGE, &mut self.ranges), (ADVISORY, &mut self.decisions), (EXCEPTION, &mut self.exceptions)];
+        if let Some((_, keys)) = families.into_iter().find(|(family, _)| key.starts_with(family.prefix())) {
+            keys.insert(key.to_owned());
+        }
+    }
+
+    fn has_decisions(&self) -> bool {
+        !self.decisions.is_empty()
+    }
+
+    /// Adds the key of a write if it states a range of a touched advisory. Retracting or erasing a lift brings that range back.
+    fn add_decided(&mut self, key: &[u8], value: Option<&[u8]>) {
+        let Some(key) = str::from_utf8(key).ok().filter(|key| key.starts_with(RANGE.prefix())) else {
+            return;
+        };
+        let is_decided =
+            |it: &AdvisoryRange| self.decisions.contains(&Decision::key(&it.advisory).to_string());
+        if !self.ranges.contains(key)
+            && value.and_then(AdvisoryRange::read_all).is_some_and(|all| all.iter().any(is_decided))
+        {
+            self.ranges.insert(key.to_owned());
+        }
+    }
+
+    fn conclude(&self, facts: &Facts, cut_off: LogIndex) -> Result<LostRanges, Needs> {
+        let exceptions = Vec::from_iter(self.exceptions.iter().cloned());
+        if self.ranges.is_empty() {
+            return Ok(LostRanges { exceptions, ..LostRanges::default() });
+        }
+        facts.with_ranges(|known, needs| {
+            let stated = self.ranges.iter().flat_map(|key| known.stated(key.clone(), |_| true, needs));
+            let counts = |it: &StatedRange| it.lifted_at.is_none() || it.index >= cut_off;
+            LostRanges {
+                ranges: stated.filter(counts).map(|it| it.stated).collect(),
+                exceptions,
+                unreadable: self.ranges.iter().filter(|key| known.is_unreadable(key)).cloned().collect(),
+            }
+        })
     }
 }

@@ -5,8 +5,8 @@
 use percent_encoding::percent_decode_str;
 use quorate_core::hash::Hash;
 
-use super::component::Component;
-use super::{coordinates, sources};
+use super::component::{Component, TRIVY_PROPERTY};
+use super::coordinates;
 use crate::identity::Identity;
 use crate::package::Package;
 
@@ -25,7 +25,7 @@ pub(super) fn of(component: &Component, package: Option<Package>) -> Vec<Identit
         Identity::Package(package) if package.distribution().is_some() => Some(package),
         _ => None,
     });
-    let sources = binary.map(|binary| sources::of(component, binary)).unwrap_or_default();
+    let sources = binary.map(|binary| source_packages(component, binary)).unwrap_or_default();
     found.extend(sources.into_iter().chain(named).map(Identity::Package));
     found
 }
@@ -131,4 +131,31 @@ fn image_property(property: &str) -> Option<Identity> {
     // Labels are inherited from the base image, so they may describe that.
     let is_own = !name.contains("label") && IMAGE_PROPERTIES.iter().any(|suffix| name.ends_with(suffix));
     is_own.then(|| pinned_digest(value).or_else(|| digest(value)))?
+}
+
+/// Finds the source package that an SBOM gives for a package of a distribution.
+///
+/// Syft writes it into the package URL in every format. Trivy uses properties in CycloneDX and in its own JSON, and `sourceInfo`
+/// in SPDX.
+///
+/// The source packages of a component whose own package is `binary`. The list may contain duplicates.
+fn source_packages(component: &Component, binary: &Package) -> Vec<Package> {
+    let urls = [&component.purl, &component.other_id].into_iter().chain(&component.references);
+    let described =
+        component.source_info.iter().filter_map(|it| it.trim().strip_prefix("built package from:"));
+    let properties = from_properties(&component.properties);
+    let stated = described.chain(properties.as_deref()).filter_map(|statement| binary.source(statement));
+    urls.filter_map(|url| binary.source_in(url)).chain(stated).collect()
+}
+
+fn from_properties(properties: &[String]) -> Option<String> {
+    let value = |field: &str| {
+        let values = properties.iter().filter_map(|it| it.strip_prefix(TRIVY_PROPERTY)?.strip_prefix(field));
+        values.filter_map(|rest| rest.strip_prefix(':')).map(str::trim).find(|value| !value.is_empty())
+    };
+    let name = value("Name")?;
+    let Some(version) = value("Version") else { return Some(name.to_owned()) };
+    let epoch = value("Epoch").map(|epoch| format!("{epoch}:")).unwrap_or_default();
+    let release = value("Release").map(|release| format!("-{release}")).unwrap_or_default();
+    Some(format!("{name} {epoch}{version}{release}"))
 }

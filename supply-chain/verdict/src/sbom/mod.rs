@@ -19,7 +19,6 @@ mod lenient;
 mod limit_tests;
 mod listing;
 mod scanners;
-mod sources;
 mod spdx3;
 mod tag_value;
 mod terms;
