@@ -2,24 +2,19 @@
 //!
 //! Contract: what a YAML parser makes of this is what a JSON parser makes of the JSON. Every string is double-quoted, so
 //! that none is taken for a number, a date or a `no`, and escaped as in JSON, with escapes also for what YAML does not let stand
-//! in a quoted string. Names of fields stand without quotes; they are plain words in every document, and one that were not
-//! would be an error, not broken YAML.
+//! in a quoted string. The name of a field is quoted only where YAML needs it, as for the column `n` of a query.
 
-use std::fmt;
-
-use serde::de::{MapAccess, Visitor};
+use indexmap::IndexMap;
 use serde::ser::Error as _;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 use serde_saphyr::{DoubleQuoted, SerializeError, ser_options};
 
 /// A value as YAML, with a newline at the end.
 pub(super) fn text<T: Serialize>(value: &T) -> Result<String, SerializeError> {
     let node = serde_json::to_vec(value).and_then(|json| serde_json::from_slice::<Node>(&json));
     let options = ser_options! { compact_list_indent: false };
-    Ok(with_json_escapes(&serde_saphyr::to_string_with_options(
-        &node.map_err(SerializeError::custom)?,
-        options,
-    )?))
+    let yaml = serde_saphyr::to_string_with_options(&node.map_err(SerializeError::custom)?, options)?;
+    Ok(yaml.split_inclusive('\n').map(with_json_escapes).collect())
 }
 
 /// A JSON value whose strings are marked for double quotes.
@@ -28,46 +23,18 @@ pub(super) fn text<T: Serialize>(value: &T) -> Result<String, SerializeError> {
 enum Node {
     String(DoubleQuoted<String>),
     List(Vec<Node>),
-    Object(Fields),
+    /// In the original order, which `serde_json::Value` does not preserve.
+    Object(IndexMap<String, Node>),
     Scalar(serde_json::Value),
 }
 
-/// The fields of an object in their original order, which `serde_json::Value` does not preserve.
-struct Fields(Vec<(String, Node)>);
-
-impl Serialize for Fields {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if let Some((name, _)) = self.0.iter().find(|(name, _)| !is_plain(name)) {
-            return Err(S::Error::custom(format!("{name:?} cannot be the name of a field")));
-        }
-        serializer.collect_map(self.0.iter().map(|(name, value)| (name, value)))
-    }
-}
-
-impl<'de> Deserialize<'de> for Fields {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(Self(Vec::new()))
-    }
-}
-
-impl<'de> Visitor<'de> for Fields {
-    type Value = Self;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an object")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
-        while let Some(field) = map.next_entry()? {
-            self.0.push(field);
-        }
-        Ok(self)
-    }
-}
-
 /// Replaces the escapes that only YAML has, so that every quoted string is also a JSON string.
-fn with_json_escapes(yaml: &str) -> String {
-    let (mut text, mut chars) = (String::with_capacity(yaml.len()), yaml.chars());
+fn with_json_escapes(line: &str) -> String {
+    // A name without quotes ends at the first colon, and a backslash in it is no escape.
+    let first = line.split(' ').find(|word| !["", "-", "?"].contains(word)).unwrap_or_default();
+    let plain = if first.starts_with('"') { 0 } else { line.find(':').unwrap_or(line.len()) };
+    let mut text = line[..plain].to_owned();
+    let mut chars = line[plain..].chars();
     while let Some(character) = chars.next() {
         text.push(character);
         if character != '\\' {
@@ -92,15 +59,6 @@ fn with_json_escapes(yaml: &str) -> String {
         }
     }
     text
-}
-
-/// Whether a name needs no quotes: a word that YAML takes for nothing else.
-fn is_plain(name: &str) -> bool {
-    const MEANS_SOMETHING: [&str; 11] =
-        ["true", "false", "null", "yes", "no", "on", "off", "y", "n", "inf", "nan"];
-    let word = name.starts_with(|c: char| c.is_ascii_lowercase())
-        && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_');
-    word && !MEANS_SOMETHING.contains(&name)
 }
 
 #[cfg(test)]
@@ -173,10 +131,17 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_is_no_word_is_refused() {
-        for name in ["no", "a b", "1a", "", "a:", "é", "a\"b"] {
-            let document = json!({ name: 1 });
-            assert!(name.is_empty() || text(&document).is_err(), "{name:?}");
+    fn a_column_of_a_query_may_have_any_name() {
+        let long = "long ".repeat(300);
+        let names = [
+            "count(*)", "n", "no", "1", "", "a b", "a: b", "key:2", "é", "'a'", "a\"b", "a\n\0", r"a\0",
+            r#"-"a\e"#, &long,
+        ];
+        for name in names {
+            let document = json!({"rows": [{name: "x", "z": 1}]});
+            assert_eq!(parsed(&text(&document).unwrap()), document, "{name:?}");
         }
+        // A parser of YAML 1.1 would read a boolean.
+        assert_eq!(text(&json!({"n": 1})).unwrap(), "\"n\": 1\n");
     }
 }
