@@ -133,7 +133,7 @@ pub use calls::{ClaimPattern, Issuer, LoginRule};
 pub use calls::{ClusterHealth, NodeHealth, NodeState};
 pub use calls::{
     Continuation, Deposition, ErasureStatus, Freeze, History, HistoryPage, LedgerInfo, LedgerStatus, Lineage,
-    LineageLedger, Member, RefusedPeer, Scan, ScanPage, SnapshotTransfer, Status, Subscription,
+    LineageLedger, Member, RefusedPeer, Scan, ScanPage, SnapshotTransfer, Status, Subscription, Trouble,
     WitnessStatus,
 };
 pub use calls::{Continuity, Loss, Seen};

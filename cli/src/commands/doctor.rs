@@ -127,22 +127,4 @@ mod tests {
         assert!(text.contains("warn  swap") && text.ends_with("\nnext:\nwarn swap: swapoff -a\n"), "{text}");
         assert!(!table(&document(vec![findings().remove(0)])).contains("next:"));
     }
-
-    #[test]
-    #[cfg(feature = "server")]
-    fn each_limitation_leads_to_its_page() {
-        use std::time::Duration;
-
-        use quorate_client::Status;
-        use quorate_cluster::diagnosis::page_about;
-        use quorate_node::health::{Ailment, DiskGuard};
-
-        let page = |limitation: String| page_about(&Status { limitation, ..Status::default() });
-        let clock = Ailment::Clock { ahead_us: 70_000_000 }.to_string();
-        assert!(page(format!("it should not lead: {clock}")).ends_with("clock-wrong.md"), "{clock}");
-        let slow = Ailment::Slow { delay: Duration::from_secs(2) }.to_string();
-        assert!(page(format!("it should not lead: {slow}")).ends_with("slow-disk.md"), "{slow}");
-        let full = DiskGuard::new(&["/".into()], u64::MAX).low().unwrap();
-        assert!(page(full.clone()).ends_with("disk-full.md"), "{full}");
-    }
 }

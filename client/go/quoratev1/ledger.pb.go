@@ -89,6 +89,79 @@ func (Wait) EnumDescriptor() ([]byte, []int) {
 	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{0}
 }
 
+// What is wrong with a node. Later releases may add values.
+type Trouble int32
+
+const (
+	// Nothing is wrong, the cause is none of the others, or the node is of release 0.3.0 or earlier.
+	Trouble_TROUBLE_UNSPECIFIED Trouble = 0
+	// A key or a certificate is missing. The node starts by itself when the file is back.
+	Trouble_TROUBLE_FILE_MISSING Trouble = 1
+	// The node leads, and its writes make no progress.
+	Trouble_TROUBLE_LEADER_STALLED Trouble = 2
+	// The node follows, and makes no progress.
+	Trouble_TROUBLE_FOLLOWER_STUCK Trouble = 3
+	// The node rejects writes because its disk is nearly full.
+	Trouble_TROUBLE_DISK_NEARLY_FULL Trouble = 4
+	// The node does not cosign because its signer fails.
+	Trouble_TROUBLE_SIGNER_FAILS Trouble = 5
+	// The node should not lead because its clock differs from those of the others.
+	Trouble_TROUBLE_CLOCK_WRONG Trouble = 6
+	// The node should not lead because it is much slower than the others.
+	Trouble_TROUBLE_SLOW Trouble = 7
+)
+
+// Enum value maps for Trouble.
+var (
+	Trouble_name = map[int32]string{
+		0: "TROUBLE_UNSPECIFIED",
+		1: "TROUBLE_FILE_MISSING",
+		2: "TROUBLE_LEADER_STALLED",
+		3: "TROUBLE_FOLLOWER_STUCK",
+		4: "TROUBLE_DISK_NEARLY_FULL",
+		5: "TROUBLE_SIGNER_FAILS",
+		6: "TROUBLE_CLOCK_WRONG",
+		7: "TROUBLE_SLOW",
+	}
+	Trouble_value = map[string]int32{
+		"TROUBLE_UNSPECIFIED":      0,
+		"TROUBLE_FILE_MISSING":     1,
+		"TROUBLE_LEADER_STALLED":   2,
+		"TROUBLE_FOLLOWER_STUCK":   3,
+		"TROUBLE_DISK_NEARLY_FULL": 4,
+		"TROUBLE_SIGNER_FAILS":     5,
+		"TROUBLE_CLOCK_WRONG":      6,
+		"TROUBLE_SLOW":             7,
+	}
+)
+
+func (x Trouble) Enum() *Trouble {
+	p := new(Trouble)
+	*p = x
+	return p
+}
+
+func (x Trouble) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Trouble) Descriptor() protoreflect.EnumDescriptor {
+	return file_quorate_v1_ledger_proto_enumTypes[1].Descriptor()
+}
+
+func (Trouble) Type() protoreflect.EnumType {
+	return &file_quorate_v1_ledger_proto_enumTypes[1]
+}
+
+func (x Trouble) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Trouble.Descriptor instead.
+func (Trouble) EnumDescriptor() ([]byte, []int) {
+	return file_quorate_v1_ledger_proto_rawDescGZIP(), []int{1}
+}
+
 // One operation of a transaction.
 type Write struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3944,7 +4017,9 @@ type StatusResponse struct {
 	Closed bool `protobuf:"varint,61,opt,name=closed,proto3" json:"closed,omitempty"`
 	// Progress of erasure on this node. Absent if the node has not started, or if it predates this field and destroys
 	// nothing until it is upgraded.
-	Erasure       *ErasureStatus `protobuf:"bytes,70,opt,name=erasure,proto3" json:"erasure,omitempty"`
+	Erasure *ErasureStatus `protobuf:"bytes,70,opt,name=erasure,proto3" json:"erasure,omitempty"`
+	// The most pressing cause of `fault` or `limitation`, for programs.
+	Trouble       Trouble `protobuf:"varint,72,opt,name=trouble,proto3,enum=quorate.v1.Trouble" json:"trouble,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4229,6 +4304,13 @@ func (x *StatusResponse) GetErasure() *ErasureStatus {
 		return x.Erasure
 	}
 	return nil
+}
+
+func (x *StatusResponse) GetTrouble() Trouble {
+	if x != nil {
+		return x.Trouble
+	}
+	return Trouble_TROUBLE_UNSPECIFIED
 }
 
 // Progress of erasure on one node. If `values` is 0 and `waits_for` is empty, every erasure that the node has applied
@@ -5225,7 +5307,7 @@ const file_quorate_v1_ledger_proto_rawDesc = "" +
 	"\vstate_proof\x18\x03 \x01(\fR\n" +
 	"stateProof\x12$\n" +
 	"\x04item\x18\x04 \x01(\v2\x10.quorate.v1.ItemR\x04item\"\x0f\n" +
-	"\rStatusRequest\"\xcf\n" +
+	"\rStatusRequest\"\xfe\n" +
 	"\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x16\n" +
@@ -5270,7 +5352,8 @@ const file_quorate_v1_ledger_proto_rawDesc = "" +
 	"\rrefused_peers\x189 \x03(\v2\x17.quorate.v1.RefusedPeerR\frefusedPeers\x12)\n" +
 	"\x10system_documents\x18< \x01(\rR\x0fsystemDocuments\x12\x16\n" +
 	"\x06closed\x18= \x01(\bR\x06closed\x123\n" +
-	"\aerasure\x18F \x01(\v2\x19.quorate.v1.ErasureStatusR\aerasure\"D\n" +
+	"\aerasure\x18F \x01(\v2\x19.quorate.v1.ErasureStatusR\aerasure\x12-\n" +
+	"\atrouble\x18H \x01(\x0e2\x13.quorate.v1.TroubleR\atrouble\"D\n" +
 	"\rErasureStatus\x12\x16\n" +
 	"\x06values\x18\x01 \x01(\x04R\x06values\x12\x1b\n" +
 	"\twaits_for\x18\x02 \x01(\tR\bwaitsFor\"8\n" +
@@ -5325,7 +5408,16 @@ const file_quorate_v1_ledger_proto_rawDesc = "" +
 	"\x04Wait\x12\x14\n" +
 	"\x10WAIT_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eWAIT_COMMITTED\x10\x01\x12\x12\n" +
-	"\x0eWAIT_CERTIFIED\x10\x022\xf7\n" +
+	"\x0eWAIT_CERTIFIED\x10\x02*\xd7\x01\n" +
+	"\aTrouble\x12\x17\n" +
+	"\x13TROUBLE_UNSPECIFIED\x10\x00\x12\x18\n" +
+	"\x14TROUBLE_FILE_MISSING\x10\x01\x12\x1a\n" +
+	"\x16TROUBLE_LEADER_STALLED\x10\x02\x12\x1a\n" +
+	"\x16TROUBLE_FOLLOWER_STUCK\x10\x03\x12\x1c\n" +
+	"\x18TROUBLE_DISK_NEARLY_FULL\x10\x04\x12\x18\n" +
+	"\x14TROUBLE_SIGNER_FAILS\x10\x05\x12\x17\n" +
+	"\x13TROUBLE_CLOCK_WRONG\x10\x06\x12\x10\n" +
+	"\fTROUBLE_SLOW\x10\a2\xf7\n" +
 	"\n" +
 	"\x06Ledger\x12?\n" +
 	"\x06Commit\x12\x19.quorate.v1.CommitRequest\x1a\x1a.quorate.v1.CommitResponse\x12U\n" +
@@ -5360,176 +5452,178 @@ func file_quorate_v1_ledger_proto_rawDescGZIP() []byte {
 	return file_quorate_v1_ledger_proto_rawDescData
 }
 
-var file_quorate_v1_ledger_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_quorate_v1_ledger_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_quorate_v1_ledger_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_quorate_v1_ledger_proto_goTypes = []any{
 	(Wait)(0),                        // 0: quorate.v1.Wait
-	(*Write)(nil),                    // 1: quorate.v1.Write
-	(*Put)(nil),                      // 2: quorate.v1.Put
-	(*Delete)(nil),                   // 3: quorate.v1.Delete
-	(*Erase)(nil),                    // 4: quorate.v1.Erase
-	(*Precondition)(nil),             // 5: quorate.v1.Precondition
-	(*CommitRequest)(nil),            // 6: quorate.v1.CommitRequest
-	(*AuthorSignature)(nil),          // 7: quorate.v1.AuthorSignature
-	(*CommitResponse)(nil),           // 8: quorate.v1.CommitResponse
-	(*CommitStreamRequest)(nil),      // 9: quorate.v1.CommitStreamRequest
-	(*StreamedCommit)(nil),           // 10: quorate.v1.StreamedCommit
-	(*CommitStreamResponse)(nil),     // 11: quorate.v1.CommitStreamResponse
-	(*CommitStreamLimits)(nil),       // 12: quorate.v1.CommitStreamLimits
-	(*StreamedAnswer)(nil),           // 13: quorate.v1.StreamedAnswer
-	(*CommitRefusal)(nil),            // 14: quorate.v1.CommitRefusal
-	(*ReadOptions)(nil),              // 15: quorate.v1.ReadOptions
-	(*GetRequest)(nil),               // 16: quorate.v1.GetRequest
-	(*GetResponse)(nil),              // 17: quorate.v1.GetResponse
-	(*GetManyRequest)(nil),           // 18: quorate.v1.GetManyRequest
-	(*GetManyResponse)(nil),          // 19: quorate.v1.GetManyResponse
-	(*KeyAnswer)(nil),                // 20: quorate.v1.KeyAnswer
-	(*ScanRequest)(nil),              // 21: quorate.v1.ScanRequest
-	(*KeyRange)(nil),                 // 22: quorate.v1.KeyRange
-	(*ScanResponse)(nil),             // 23: quorate.v1.ScanResponse
-	(*HistoryRequest)(nil),           // 24: quorate.v1.HistoryRequest
-	(*HistoryResponse)(nil),          // 25: quorate.v1.HistoryResponse
-	(*GetTransactionRequest)(nil),    // 26: quorate.v1.GetTransactionRequest
-	(*RequestName)(nil),              // 27: quorate.v1.RequestName
-	(*GetTransactionResponse)(nil),   // 28: quorate.v1.GetTransactionResponse
-	(*ListTransactionsRequest)(nil),  // 29: quorate.v1.ListTransactionsRequest
-	(*ListTransactionsResponse)(nil), // 30: quorate.v1.ListTransactionsResponse
-	(*LogEntry)(nil),                 // 31: quorate.v1.LogEntry
-	(*SubscribeRequest)(nil),         // 32: quorate.v1.SubscribeRequest
-	(*SubscribeResponse)(nil),        // 33: quorate.v1.SubscribeResponse
-	(*InclusionProofRequest)(nil),    // 34: quorate.v1.InclusionProofRequest
-	(*InclusionProofResponse)(nil),   // 35: quorate.v1.InclusionProofResponse
-	(*ConsistencyProofRequest)(nil),  // 36: quorate.v1.ConsistencyProofRequest
-	(*ConsistencyProofResponse)(nil), // 37: quorate.v1.ConsistencyProofResponse
-	(*GetCheckpointRequest)(nil),     // 38: quorate.v1.GetCheckpointRequest
-	(*GetCheckpointResponse)(nil),    // 39: quorate.v1.GetCheckpointResponse
-	(*CreateLedgerRequest)(nil),      // 40: quorate.v1.CreateLedgerRequest
-	(*CreateLedgerResponse)(nil),     // 41: quorate.v1.CreateLedgerResponse
-	(*ListLedgersRequest)(nil),       // 42: quorate.v1.ListLedgersRequest
-	(*ListLedgersResponse)(nil),      // 43: quorate.v1.ListLedgersResponse
-	(*LedgerInfo)(nil),               // 44: quorate.v1.LedgerInfo
-	(*LedgerFreeze)(nil),             // 45: quorate.v1.LedgerFreeze
-	(*ListEpochsRequest)(nil),        // 46: quorate.v1.ListEpochsRequest
-	(*ListEpochsResponse)(nil),       // 47: quorate.v1.ListEpochsResponse
-	(*EpochProof)(nil),               // 48: quorate.v1.EpochProof
-	(*StatusRequest)(nil),            // 49: quorate.v1.StatusRequest
-	(*StatusResponse)(nil),           // 50: quorate.v1.StatusResponse
-	(*ErasureStatus)(nil),            // 51: quorate.v1.ErasureStatus
-	(*RefusedPeer)(nil),              // 52: quorate.v1.RefusedPeer
-	(*WitnessStatus)(nil),            // 53: quorate.v1.WitnessStatus
-	(*SnapshotTransfer)(nil),         // 54: quorate.v1.SnapshotTransfer
-	(*LedgerStatus)(nil),             // 55: quorate.v1.LedgerStatus
-	(*Member)(nil),                   // 56: quorate.v1.Member
-	(*LoginRequest)(nil),             // 57: quorate.v1.LoginRequest
-	(*LoginResponse)(nil),            // 58: quorate.v1.LoginResponse
-	(*SubmitEvidenceRequest)(nil),    // 59: quorate.v1.SubmitEvidenceRequest
-	(*SubmitEvidenceResponse)(nil),   // 60: quorate.v1.SubmitEvidenceResponse
-	(*Transaction)(nil),              // 61: quorate.v1.Transaction
-	(*CheckpointProof)(nil),          // 62: quorate.v1.CheckpointProof
-	(*ErrorDetail)(nil),              // 63: quorate.v1.ErrorDetail
-	(*Item)(nil),                     // 64: quorate.v1.Item
-	(*Content)(nil),                  // 65: quorate.v1.Content
-	(*Operation)(nil),                // 66: quorate.v1.Operation
+	(Trouble)(0),                     // 1: quorate.v1.Trouble
+	(*Write)(nil),                    // 2: quorate.v1.Write
+	(*Put)(nil),                      // 3: quorate.v1.Put
+	(*Delete)(nil),                   // 4: quorate.v1.Delete
+	(*Erase)(nil),                    // 5: quorate.v1.Erase
+	(*Precondition)(nil),             // 6: quorate.v1.Precondition
+	(*CommitRequest)(nil),            // 7: quorate.v1.CommitRequest
+	(*AuthorSignature)(nil),          // 8: quorate.v1.AuthorSignature
+	(*CommitResponse)(nil),           // 9: quorate.v1.CommitResponse
+	(*CommitStreamRequest)(nil),      // 10: quorate.v1.CommitStreamRequest
+	(*StreamedCommit)(nil),           // 11: quorate.v1.StreamedCommit
+	(*CommitStreamResponse)(nil),     // 12: quorate.v1.CommitStreamResponse
+	(*CommitStreamLimits)(nil),       // 13: quorate.v1.CommitStreamLimits
+	(*StreamedAnswer)(nil),           // 14: quorate.v1.StreamedAnswer
+	(*CommitRefusal)(nil),            // 15: quorate.v1.CommitRefusal
+	(*ReadOptions)(nil),              // 16: quorate.v1.ReadOptions
+	(*GetRequest)(nil),               // 17: quorate.v1.GetRequest
+	(*GetResponse)(nil),              // 18: quorate.v1.GetResponse
+	(*GetManyRequest)(nil),           // 19: quorate.v1.GetManyRequest
+	(*GetManyResponse)(nil),          // 20: quorate.v1.GetManyResponse
+	(*KeyAnswer)(nil),                // 21: quorate.v1.KeyAnswer
+	(*ScanRequest)(nil),              // 22: quorate.v1.ScanRequest
+	(*KeyRange)(nil),                 // 23: quorate.v1.KeyRange
+	(*ScanResponse)(nil),             // 24: quorate.v1.ScanResponse
+	(*HistoryRequest)(nil),           // 25: quorate.v1.HistoryRequest
+	(*HistoryResponse)(nil),          // 26: quorate.v1.HistoryResponse
+	(*GetTransactionRequest)(nil),    // 27: quorate.v1.GetTransactionRequest
+	(*RequestName)(nil),              // 28: quorate.v1.RequestName
+	(*GetTransactionResponse)(nil),   // 29: quorate.v1.GetTransactionResponse
+	(*ListTransactionsRequest)(nil),  // 30: quorate.v1.ListTransactionsRequest
+	(*ListTransactionsResponse)(nil), // 31: quorate.v1.ListTransactionsResponse
+	(*LogEntry)(nil),                 // 32: quorate.v1.LogEntry
+	(*SubscribeRequest)(nil),         // 33: quorate.v1.SubscribeRequest
+	(*SubscribeResponse)(nil),        // 34: quorate.v1.SubscribeResponse
+	(*InclusionProofRequest)(nil),    // 35: quorate.v1.InclusionProofRequest
+	(*InclusionProofResponse)(nil),   // 36: quorate.v1.InclusionProofResponse
+	(*ConsistencyProofRequest)(nil),  // 37: quorate.v1.ConsistencyProofRequest
+	(*ConsistencyProofResponse)(nil), // 38: quorate.v1.ConsistencyProofResponse
+	(*GetCheckpointRequest)(nil),     // 39: quorate.v1.GetCheckpointRequest
+	(*GetCheckpointResponse)(nil),    // 40: quorate.v1.GetCheckpointResponse
+	(*CreateLedgerRequest)(nil),      // 41: quorate.v1.CreateLedgerRequest
+	(*CreateLedgerResponse)(nil),     // 42: quorate.v1.CreateLedgerResponse
+	(*ListLedgersRequest)(nil),       // 43: quorate.v1.ListLedgersRequest
+	(*ListLedgersResponse)(nil),      // 44: quorate.v1.ListLedgersResponse
+	(*LedgerInfo)(nil),               // 45: quorate.v1.LedgerInfo
+	(*LedgerFreeze)(nil),             // 46: quorate.v1.LedgerFreeze
+	(*ListEpochsRequest)(nil),        // 47: quorate.v1.ListEpochsRequest
+	(*ListEpochsResponse)(nil),       // 48: quorate.v1.ListEpochsResponse
+	(*EpochProof)(nil),               // 49: quorate.v1.EpochProof
+	(*StatusRequest)(nil),            // 50: quorate.v1.StatusRequest
+	(*StatusResponse)(nil),           // 51: quorate.v1.StatusResponse
+	(*ErasureStatus)(nil),            // 52: quorate.v1.ErasureStatus
+	(*RefusedPeer)(nil),              // 53: quorate.v1.RefusedPeer
+	(*WitnessStatus)(nil),            // 54: quorate.v1.WitnessStatus
+	(*SnapshotTransfer)(nil),         // 55: quorate.v1.SnapshotTransfer
+	(*LedgerStatus)(nil),             // 56: quorate.v1.LedgerStatus
+	(*Member)(nil),                   // 57: quorate.v1.Member
+	(*LoginRequest)(nil),             // 58: quorate.v1.LoginRequest
+	(*LoginResponse)(nil),            // 59: quorate.v1.LoginResponse
+	(*SubmitEvidenceRequest)(nil),    // 60: quorate.v1.SubmitEvidenceRequest
+	(*SubmitEvidenceResponse)(nil),   // 61: quorate.v1.SubmitEvidenceResponse
+	(*Transaction)(nil),              // 62: quorate.v1.Transaction
+	(*CheckpointProof)(nil),          // 63: quorate.v1.CheckpointProof
+	(*ErrorDetail)(nil),              // 64: quorate.v1.ErrorDetail
+	(*Item)(nil),                     // 65: quorate.v1.Item
+	(*Content)(nil),                  // 66: quorate.v1.Content
+	(*Operation)(nil),                // 67: quorate.v1.Operation
 }
 var file_quorate_v1_ledger_proto_depIdxs = []int32{
-	2,  // 0: quorate.v1.Write.put:type_name -> quorate.v1.Put
-	3,  // 1: quorate.v1.Write.delete:type_name -> quorate.v1.Delete
-	4,  // 2: quorate.v1.Write.erase:type_name -> quorate.v1.Erase
-	1,  // 3: quorate.v1.CommitRequest.writes:type_name -> quorate.v1.Write
-	5,  // 4: quorate.v1.CommitRequest.preconditions:type_name -> quorate.v1.Precondition
+	3,  // 0: quorate.v1.Write.put:type_name -> quorate.v1.Put
+	4,  // 1: quorate.v1.Write.delete:type_name -> quorate.v1.Delete
+	5,  // 2: quorate.v1.Write.erase:type_name -> quorate.v1.Erase
+	2,  // 3: quorate.v1.CommitRequest.writes:type_name -> quorate.v1.Write
+	6,  // 4: quorate.v1.CommitRequest.preconditions:type_name -> quorate.v1.Precondition
 	0,  // 5: quorate.v1.CommitRequest.wait:type_name -> quorate.v1.Wait
-	7,  // 6: quorate.v1.CommitRequest.author_signature:type_name -> quorate.v1.AuthorSignature
-	61, // 7: quorate.v1.CommitResponse.transaction:type_name -> quorate.v1.Transaction
-	62, // 8: quorate.v1.CommitResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
-	10, // 9: quorate.v1.CommitStreamRequest.commits:type_name -> quorate.v1.StreamedCommit
-	6,  // 10: quorate.v1.StreamedCommit.request:type_name -> quorate.v1.CommitRequest
-	12, // 11: quorate.v1.CommitStreamResponse.limits:type_name -> quorate.v1.CommitStreamLimits
-	62, // 12: quorate.v1.CommitStreamResponse.checkpoints:type_name -> quorate.v1.CheckpointProof
-	13, // 13: quorate.v1.CommitStreamResponse.answers:type_name -> quorate.v1.StreamedAnswer
-	8,  // 14: quorate.v1.StreamedAnswer.response:type_name -> quorate.v1.CommitResponse
-	14, // 15: quorate.v1.StreamedAnswer.refusal:type_name -> quorate.v1.CommitRefusal
-	63, // 16: quorate.v1.CommitRefusal.detail:type_name -> quorate.v1.ErrorDetail
-	15, // 17: quorate.v1.GetRequest.options:type_name -> quorate.v1.ReadOptions
-	62, // 18: quorate.v1.GetResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
-	64, // 19: quorate.v1.GetResponse.item:type_name -> quorate.v1.Item
-	15, // 20: quorate.v1.GetManyRequest.options:type_name -> quorate.v1.ReadOptions
-	62, // 21: quorate.v1.GetManyResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
-	20, // 22: quorate.v1.GetManyResponse.answers:type_name -> quorate.v1.KeyAnswer
-	64, // 23: quorate.v1.KeyAnswer.item:type_name -> quorate.v1.Item
-	22, // 24: quorate.v1.ScanRequest.range:type_name -> quorate.v1.KeyRange
-	15, // 25: quorate.v1.ScanRequest.options:type_name -> quorate.v1.ReadOptions
-	62, // 26: quorate.v1.ScanResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
-	22, // 27: quorate.v1.ScanResponse.covered:type_name -> quorate.v1.KeyRange
-	64, // 28: quorate.v1.ScanResponse.items:type_name -> quorate.v1.Item
-	15, // 29: quorate.v1.HistoryRequest.options:type_name -> quorate.v1.ReadOptions
-	62, // 30: quorate.v1.HistoryResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
-	61, // 31: quorate.v1.HistoryResponse.superseded_by:type_name -> quorate.v1.Transaction
-	61, // 32: quorate.v1.HistoryResponse.writes:type_name -> quorate.v1.Transaction
-	61, // 33: quorate.v1.HistoryResponse.erasures:type_name -> quorate.v1.Transaction
-	27, // 34: quorate.v1.GetTransactionRequest.request:type_name -> quorate.v1.RequestName
-	15, // 35: quorate.v1.GetTransactionRequest.options:type_name -> quorate.v1.ReadOptions
-	62, // 36: quorate.v1.GetTransactionResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
-	61, // 37: quorate.v1.GetTransactionResponse.transaction:type_name -> quorate.v1.Transaction
-	31, // 38: quorate.v1.ListTransactionsResponse.entries:type_name -> quorate.v1.LogEntry
-	65, // 39: quorate.v1.LogEntry.contents:type_name -> quorate.v1.Content
-	66, // 40: quorate.v1.LogEntry.decoded:type_name -> quorate.v1.Operation
-	31, // 41: quorate.v1.SubscribeResponse.entries:type_name -> quorate.v1.LogEntry
-	62, // 42: quorate.v1.SubscribeResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
-	62, // 43: quorate.v1.GetCheckpointResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
-	44, // 44: quorate.v1.CreateLedgerResponse.ledger:type_name -> quorate.v1.LedgerInfo
-	61, // 45: quorate.v1.CreateLedgerResponse.transaction:type_name -> quorate.v1.Transaction
-	44, // 46: quorate.v1.ListLedgersResponse.ledgers:type_name -> quorate.v1.LedgerInfo
-	45, // 47: quorate.v1.LedgerInfo.freeze:type_name -> quorate.v1.LedgerFreeze
-	48, // 48: quorate.v1.ListEpochsResponse.epochs:type_name -> quorate.v1.EpochProof
-	62, // 49: quorate.v1.EpochProof.checkpoint:type_name -> quorate.v1.CheckpointProof
-	64, // 50: quorate.v1.EpochProof.item:type_name -> quorate.v1.Item
-	55, // 51: quorate.v1.StatusResponse.ledgers:type_name -> quorate.v1.LedgerStatus
-	56, // 52: quorate.v1.StatusResponse.members:type_name -> quorate.v1.Member
-	54, // 53: quorate.v1.StatusResponse.transfers:type_name -> quorate.v1.SnapshotTransfer
-	53, // 54: quorate.v1.StatusResponse.witnesses:type_name -> quorate.v1.WitnessStatus
-	52, // 55: quorate.v1.StatusResponse.refused_peers:type_name -> quorate.v1.RefusedPeer
-	51, // 56: quorate.v1.StatusResponse.erasure:type_name -> quorate.v1.ErasureStatus
-	6,  // 57: quorate.v1.Ledger.Commit:input_type -> quorate.v1.CommitRequest
-	9,  // 58: quorate.v1.Ledger.CommitStream:input_type -> quorate.v1.CommitStreamRequest
-	16, // 59: quorate.v1.Ledger.Get:input_type -> quorate.v1.GetRequest
-	18, // 60: quorate.v1.Ledger.GetMany:input_type -> quorate.v1.GetManyRequest
-	21, // 61: quorate.v1.Ledger.Scan:input_type -> quorate.v1.ScanRequest
-	24, // 62: quorate.v1.Ledger.History:input_type -> quorate.v1.HistoryRequest
-	26, // 63: quorate.v1.Ledger.GetTransaction:input_type -> quorate.v1.GetTransactionRequest
-	29, // 64: quorate.v1.Ledger.ListTransactions:input_type -> quorate.v1.ListTransactionsRequest
-	32, // 65: quorate.v1.Ledger.Subscribe:input_type -> quorate.v1.SubscribeRequest
-	34, // 66: quorate.v1.Ledger.InclusionProof:input_type -> quorate.v1.InclusionProofRequest
-	36, // 67: quorate.v1.Ledger.ConsistencyProof:input_type -> quorate.v1.ConsistencyProofRequest
-	38, // 68: quorate.v1.Ledger.GetCheckpoint:input_type -> quorate.v1.GetCheckpointRequest
-	40, // 69: quorate.v1.Ledger.CreateLedger:input_type -> quorate.v1.CreateLedgerRequest
-	42, // 70: quorate.v1.Ledger.ListLedgers:input_type -> quorate.v1.ListLedgersRequest
-	46, // 71: quorate.v1.Ledger.ListEpochs:input_type -> quorate.v1.ListEpochsRequest
-	57, // 72: quorate.v1.Ledger.Login:input_type -> quorate.v1.LoginRequest
-	49, // 73: quorate.v1.Ledger.Status:input_type -> quorate.v1.StatusRequest
-	59, // 74: quorate.v1.Ledger.SubmitEvidence:input_type -> quorate.v1.SubmitEvidenceRequest
-	8,  // 75: quorate.v1.Ledger.Commit:output_type -> quorate.v1.CommitResponse
-	11, // 76: quorate.v1.Ledger.CommitStream:output_type -> quorate.v1.CommitStreamResponse
-	17, // 77: quorate.v1.Ledger.Get:output_type -> quorate.v1.GetResponse
-	19, // 78: quorate.v1.Ledger.GetMany:output_type -> quorate.v1.GetManyResponse
-	23, // 79: quorate.v1.Ledger.Scan:output_type -> quorate.v1.ScanResponse
-	25, // 80: quorate.v1.Ledger.History:output_type -> quorate.v1.HistoryResponse
-	28, // 81: quorate.v1.Ledger.GetTransaction:output_type -> quorate.v1.GetTransactionResponse
-	30, // 82: quorate.v1.Ledger.ListTransactions:output_type -> quorate.v1.ListTransactionsResponse
-	33, // 83: quorate.v1.Ledger.Subscribe:output_type -> quorate.v1.SubscribeResponse
-	35, // 84: quorate.v1.Ledger.InclusionProof:output_type -> quorate.v1.InclusionProofResponse
-	37, // 85: quorate.v1.Ledger.ConsistencyProof:output_type -> quorate.v1.ConsistencyProofResponse
-	39, // 86: quorate.v1.Ledger.GetCheckpoint:output_type -> quorate.v1.GetCheckpointResponse
-	41, // 87: quorate.v1.Ledger.CreateLedger:output_type -> quorate.v1.CreateLedgerResponse
-	43, // 88: quorate.v1.Ledger.ListLedgers:output_type -> quorate.v1.ListLedgersResponse
-	47, // 89: quorate.v1.Ledger.ListEpochs:output_type -> quorate.v1.ListEpochsResponse
-	58, // 90: quorate.v1.Ledger.Login:output_type -> quorate.v1.LoginResponse
-	50, // 91: quorate.v1.Ledger.Status:output_type -> quorate.v1.StatusResponse
-	60, // 92: quorate.v1.Ledger.SubmitEvidence:output_type -> quorate.v1.SubmitEvidenceResponse
-	75, // [75:93] is the sub-list for method output_type
-	57, // [57:75] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	8,  // 6: quorate.v1.CommitRequest.author_signature:type_name -> quorate.v1.AuthorSignature
+	62, // 7: quorate.v1.CommitResponse.transaction:type_name -> quorate.v1.Transaction
+	63, // 8: quorate.v1.CommitResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	11, // 9: quorate.v1.CommitStreamRequest.commits:type_name -> quorate.v1.StreamedCommit
+	7,  // 10: quorate.v1.StreamedCommit.request:type_name -> quorate.v1.CommitRequest
+	13, // 11: quorate.v1.CommitStreamResponse.limits:type_name -> quorate.v1.CommitStreamLimits
+	63, // 12: quorate.v1.CommitStreamResponse.checkpoints:type_name -> quorate.v1.CheckpointProof
+	14, // 13: quorate.v1.CommitStreamResponse.answers:type_name -> quorate.v1.StreamedAnswer
+	9,  // 14: quorate.v1.StreamedAnswer.response:type_name -> quorate.v1.CommitResponse
+	15, // 15: quorate.v1.StreamedAnswer.refusal:type_name -> quorate.v1.CommitRefusal
+	64, // 16: quorate.v1.CommitRefusal.detail:type_name -> quorate.v1.ErrorDetail
+	16, // 17: quorate.v1.GetRequest.options:type_name -> quorate.v1.ReadOptions
+	63, // 18: quorate.v1.GetResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	65, // 19: quorate.v1.GetResponse.item:type_name -> quorate.v1.Item
+	16, // 20: quorate.v1.GetManyRequest.options:type_name -> quorate.v1.ReadOptions
+	63, // 21: quorate.v1.GetManyResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	21, // 22: quorate.v1.GetManyResponse.answers:type_name -> quorate.v1.KeyAnswer
+	65, // 23: quorate.v1.KeyAnswer.item:type_name -> quorate.v1.Item
+	23, // 24: quorate.v1.ScanRequest.range:type_name -> quorate.v1.KeyRange
+	16, // 25: quorate.v1.ScanRequest.options:type_name -> quorate.v1.ReadOptions
+	63, // 26: quorate.v1.ScanResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	23, // 27: quorate.v1.ScanResponse.covered:type_name -> quorate.v1.KeyRange
+	65, // 28: quorate.v1.ScanResponse.items:type_name -> quorate.v1.Item
+	16, // 29: quorate.v1.HistoryRequest.options:type_name -> quorate.v1.ReadOptions
+	63, // 30: quorate.v1.HistoryResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	62, // 31: quorate.v1.HistoryResponse.superseded_by:type_name -> quorate.v1.Transaction
+	62, // 32: quorate.v1.HistoryResponse.writes:type_name -> quorate.v1.Transaction
+	62, // 33: quorate.v1.HistoryResponse.erasures:type_name -> quorate.v1.Transaction
+	28, // 34: quorate.v1.GetTransactionRequest.request:type_name -> quorate.v1.RequestName
+	16, // 35: quorate.v1.GetTransactionRequest.options:type_name -> quorate.v1.ReadOptions
+	63, // 36: quorate.v1.GetTransactionResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	62, // 37: quorate.v1.GetTransactionResponse.transaction:type_name -> quorate.v1.Transaction
+	32, // 38: quorate.v1.ListTransactionsResponse.entries:type_name -> quorate.v1.LogEntry
+	66, // 39: quorate.v1.LogEntry.contents:type_name -> quorate.v1.Content
+	67, // 40: quorate.v1.LogEntry.decoded:type_name -> quorate.v1.Operation
+	32, // 41: quorate.v1.SubscribeResponse.entries:type_name -> quorate.v1.LogEntry
+	63, // 42: quorate.v1.SubscribeResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	63, // 43: quorate.v1.GetCheckpointResponse.checkpoint:type_name -> quorate.v1.CheckpointProof
+	45, // 44: quorate.v1.CreateLedgerResponse.ledger:type_name -> quorate.v1.LedgerInfo
+	62, // 45: quorate.v1.CreateLedgerResponse.transaction:type_name -> quorate.v1.Transaction
+	45, // 46: quorate.v1.ListLedgersResponse.ledgers:type_name -> quorate.v1.LedgerInfo
+	46, // 47: quorate.v1.LedgerInfo.freeze:type_name -> quorate.v1.LedgerFreeze
+	49, // 48: quorate.v1.ListEpochsResponse.epochs:type_name -> quorate.v1.EpochProof
+	63, // 49: quorate.v1.EpochProof.checkpoint:type_name -> quorate.v1.CheckpointProof
+	65, // 50: quorate.v1.EpochProof.item:type_name -> quorate.v1.Item
+	56, // 51: quorate.v1.StatusResponse.ledgers:type_name -> quorate.v1.LedgerStatus
+	57, // 52: quorate.v1.StatusResponse.members:type_name -> quorate.v1.Member
+	55, // 53: quorate.v1.StatusResponse.transfers:type_name -> quorate.v1.SnapshotTransfer
+	54, // 54: quorate.v1.StatusResponse.witnesses:type_name -> quorate.v1.WitnessStatus
+	53, // 55: quorate.v1.StatusResponse.refused_peers:type_name -> quorate.v1.RefusedPeer
+	52, // 56: quorate.v1.StatusResponse.erasure:type_name -> quorate.v1.ErasureStatus
+	1,  // 57: quorate.v1.StatusResponse.trouble:type_name -> quorate.v1.Trouble
+	7,  // 58: quorate.v1.Ledger.Commit:input_type -> quorate.v1.CommitRequest
+	10, // 59: quorate.v1.Ledger.CommitStream:input_type -> quorate.v1.CommitStreamRequest
+	17, // 60: quorate.v1.Ledger.Get:input_type -> quorate.v1.GetRequest
+	19, // 61: quorate.v1.Ledger.GetMany:input_type -> quorate.v1.GetManyRequest
+	22, // 62: quorate.v1.Ledger.Scan:input_type -> quorate.v1.ScanRequest
+	25, // 63: quorate.v1.Ledger.History:input_type -> quorate.v1.HistoryRequest
+	27, // 64: quorate.v1.Ledger.GetTransaction:input_type -> quorate.v1.GetTransactionRequest
+	30, // 65: quorate.v1.Ledger.ListTransactions:input_type -> quorate.v1.ListTransactionsRequest
+	33, // 66: quorate.v1.Ledger.Subscribe:input_type -> quorate.v1.SubscribeRequest
+	35, // 67: quorate.v1.Ledger.InclusionProof:input_type -> quorate.v1.InclusionProofRequest
+	37, // 68: quorate.v1.Ledger.ConsistencyProof:input_type -> quorate.v1.ConsistencyProofRequest
+	39, // 69: quorate.v1.Ledger.GetCheckpoint:input_type -> quorate.v1.GetCheckpointRequest
+	41, // 70: quorate.v1.Ledger.CreateLedger:input_type -> quorate.v1.CreateLedgerRequest
+	43, // 71: quorate.v1.Ledger.ListLedgers:input_type -> quorate.v1.ListLedgersRequest
+	47, // 72: quorate.v1.Ledger.ListEpochs:input_type -> quorate.v1.ListEpochsRequest
+	58, // 73: quorate.v1.Ledger.Login:input_type -> quorate.v1.LoginRequest
+	50, // 74: quorate.v1.Ledger.Status:input_type -> quorate.v1.StatusRequest
+	60, // 75: quorate.v1.Ledger.SubmitEvidence:input_type -> quorate.v1.SubmitEvidenceRequest
+	9,  // 76: quorate.v1.Ledger.Commit:output_type -> quorate.v1.CommitResponse
+	12, // 77: quorate.v1.Ledger.CommitStream:output_type -> quorate.v1.CommitStreamResponse
+	18, // 78: quorate.v1.Ledger.Get:output_type -> quorate.v1.GetResponse
+	20, // 79: quorate.v1.Ledger.GetMany:output_type -> quorate.v1.GetManyResponse
+	24, // 80: quorate.v1.Ledger.Scan:output_type -> quorate.v1.ScanResponse
+	26, // 81: quorate.v1.Ledger.History:output_type -> quorate.v1.HistoryResponse
+	29, // 82: quorate.v1.Ledger.GetTransaction:output_type -> quorate.v1.GetTransactionResponse
+	31, // 83: quorate.v1.Ledger.ListTransactions:output_type -> quorate.v1.ListTransactionsResponse
+	34, // 84: quorate.v1.Ledger.Subscribe:output_type -> quorate.v1.SubscribeResponse
+	36, // 85: quorate.v1.Ledger.InclusionProof:output_type -> quorate.v1.InclusionProofResponse
+	38, // 86: quorate.v1.Ledger.ConsistencyProof:output_type -> quorate.v1.ConsistencyProofResponse
+	40, // 87: quorate.v1.Ledger.GetCheckpoint:output_type -> quorate.v1.GetCheckpointResponse
+	42, // 88: quorate.v1.Ledger.CreateLedger:output_type -> quorate.v1.CreateLedgerResponse
+	44, // 89: quorate.v1.Ledger.ListLedgers:output_type -> quorate.v1.ListLedgersResponse
+	48, // 90: quorate.v1.Ledger.ListEpochs:output_type -> quorate.v1.ListEpochsResponse
+	59, // 91: quorate.v1.Ledger.Login:output_type -> quorate.v1.LoginResponse
+	51, // 92: quorate.v1.Ledger.Status:output_type -> quorate.v1.StatusResponse
+	61, // 93: quorate.v1.Ledger.SubmitEvidence:output_type -> quorate.v1.SubmitEvidenceResponse
+	76, // [76:94] is the sub-list for method output_type
+	58, // [58:76] is the sub-list for method input_type
+	58, // [58:58] is the sub-list for extension type_name
+	58, // [58:58] is the sub-list for extension extendee
+	0,  // [0:58] is the sub-list for field type_name
 }
 
 func init() { file_quorate_v1_ledger_proto_init() }
@@ -5572,7 +5666,7 @@ func file_quorate_v1_ledger_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_quorate_v1_ledger_proto_rawDesc), len(file_quorate_v1_ledger_proto_rawDesc)),
-			NumEnums:      1,
+			NumEnums:      2,
 			NumMessages:   60,
 			NumExtensions: 0,
 			NumServices:   1,

@@ -25,7 +25,7 @@ use crate::transport::{HealthCheck, Replica, Rpc as _};
 use crate::values::Entry;
 
 pub use quorate_proto::v1::{
-    ErasureStatus, LedgerStatus, Member, RefusedPeer, SnapshotTransfer, StatusResponse as Status,
+    ErasureStatus, LedgerStatus, Member, RefusedPeer, SnapshotTransfer, StatusResponse as Status, Trouble,
     WitnessStatus,
 };
 

@@ -8,12 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::position::NodeId;
 
-use super::cluster::{Member, Status};
+use super::cluster::{Member, Status, Trouble};
 use crate::client::Client;
 use crate::error::Error;
-
-/// Marks the limitation of a follower that makes no progress.
-const STUCK: &str = "this follower is stuck: ";
 
 /// A node that has not heard the leader for this many milliseconds is cut off from it.
 const CUT_OFF_MS: u64 = 5_000;
@@ -79,7 +76,7 @@ impl NodeHealth {
     pub fn is_well(&self) -> bool {
         let takes_part = |status: &Status| {
             status.fault.is_empty()
-                && !status.limitation.contains(STUCK)
+                && status.trouble() != Trouble::FollowerStuck
                 && !["stopped", "waiting"].contains(&status.role.as_str())
         };
         self.answer.as_ref().is_ok_and(takes_part)

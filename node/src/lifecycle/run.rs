@@ -184,7 +184,7 @@ impl Start<'_> {
                     () = &mut shutdown => false,
                 }
             };
-            let stopped = self.absent(Absence::Fault(why.clone()));
+            let stopped = self.absent(Absence::FileMissing(why.clone()));
             if !servers::say_why(stopped, ports, there, || serving(running)).await {
                 tracing::info!("stopping");
                 return Ok(false);

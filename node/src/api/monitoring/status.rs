@@ -20,6 +20,7 @@ use crate::{
         interface::Api,
     },
     consensus::{Role, Status},
+    health::Ailment,
     membership::MembershipService,
     peer::SPOKEN,
     store::state::{LedgerView, ReadView},
@@ -65,6 +66,7 @@ impl Api {
             leader_silence_ms: u64::try_from(self.backend().leader_silence().as_millis()).unwrap_or(u64::MAX),
             time: parts.node.clock.now().get(),
             limitation: self.limitation().unwrap_or_default(),
+            trouble: self.trouble().into(),
             memory_bytes: used.memory_bytes,
             written_bytes: used.written_bytes,
             transfers: parts.activity.transfers.now().into_iter().map(transfer).collect(),
@@ -107,6 +109,20 @@ impl Api {
         let stall = self.lack_of_progress();
         let all = self.parts().disk.low().or_else(unwell).into_iter().chain(signer).chain(stall);
         all.reduce(|one, other| format!("{one}; {other}"))
+    }
+
+    /// The most pressing cause of the [limitation](Self::limitation).
+    fn trouble(&self) -> v1::Trouble {
+        let health = &self.parts().node.health;
+        match health.ailment() {
+            _ if health.stall().is_some() => v1::Trouble::LeaderStalled,
+            _ if health.stuck().is_some() => v1::Trouble::FollowerStuck,
+            _ if self.parts().disk.low().is_some() => v1::Trouble::DiskNearlyFull,
+            _ if health.signer_problem().is_some() => v1::Trouble::SignerFails,
+            Some(Ailment::Clock { .. }) => v1::Trouble::ClockWrong,
+            Some(Ailment::Slow { .. }) => v1::Trouble::Slow,
+            None => v1::Trouble::Unspecified,
+        }
     }
 
     fn lack_of_progress(&self) -> Option<String> {

@@ -42,6 +42,8 @@ const STATUS: &str = "/quorate.v1.Ledger/Status";
 pub enum Absence {
     /// It could not start.
     Fault(String),
+    /// It cannot start until a key or a certificate is back.
+    FileMissing(String),
     /// It has not started yet.
     Waiting(String),
 }
@@ -49,12 +51,19 @@ pub enum Absence {
 impl Absence {
     fn text(&self) -> &str {
         match self {
-            Self::Fault(text) | Self::Waiting(text) => text,
+            Self::Fault(text) | Self::FileMissing(text) | Self::Waiting(text) => text,
         }
     }
 
     const fn is_fault(&self) -> bool {
-        matches!(self, Self::Fault(_))
+        matches!(self, Self::Fault(_) | Self::FileMissing(_))
+    }
+
+    const fn trouble(&self) -> v1::Trouble {
+        match self {
+            Self::FileMissing(_) => v1::Trouble::FileMissing,
+            Self::Fault(_) | Self::Waiting(_) => v1::Trouble::Unspecified,
+        }
     }
 }
 
@@ -114,6 +123,7 @@ impl Stopped {
             members: founders(&self.cluster),
             fault,
             limitation,
+            trouble: self.why.trouble().into(),
             time: Clock::system().now().get(),
             memory_bytes: used.memory_bytes,
             written_bytes: used.written_bytes,

@@ -193,7 +193,24 @@ async fn a_disk_that_is_nearly_full_takes_no_writes_and_goes_on_reading() {
     let ProbeAnswer::Limited(how) = HttpSource::ready(&world.api) else { panic!("it is ready for reads") };
     let status = world.api.status(tonic::Request::new(v1::StatusRequest {})).await.unwrap().into_inner();
     assert!(how.starts_with("read-only") && status.limitation == how, "{how}");
+    assert_eq!(status.trouble(), v1::Trouble::DiskNearlyFull);
     world.disk.note_free(u64::MAX);
     commit().await.unwrap();
     assert_eq!(HttpSource::ready(&world.api), ProbeAnswer::Good);
+}
+
+#[tokio::test]
+async fn the_status_names_the_most_pressing_trouble() {
+    use crate::health::Ailment;
+
+    let world = World::new().await;
+    let health = &world.api.parts().node.health;
+    let trouble = || world.api.status_now().trouble();
+    assert_eq!(trouble(), v1::Trouble::Unspecified);
+    health.set_ailment(Some(Ailment::Slow { delay: std::time::Duration::from_secs(2) }));
+    assert_eq!(trouble(), v1::Trouble::Slow);
+    health.set_ailment(Some(Ailment::Clock { ahead_us: 70_000_000 }));
+    assert_eq!(trouble(), v1::Trouble::ClockWrong);
+    health.set_signer_problem(Some("it does not answer".to_owned()));
+    assert_eq!(trouble(), v1::Trouble::SignerFails);
 }

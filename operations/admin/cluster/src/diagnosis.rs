@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_base::time::clock;
 use quorate_client::{
-    Client, ClusterHealth, Comparison, Error, Member, NodeHealth, NodeId, NodeState, Status,
+    Client, ClusterHealth, Comparison, Error, Member, NodeHealth, NodeId, NodeState, Status, Trouble,
 };
 pub use quorate_config::check::{Finding, Verdict};
 use quorate_config::provision::DEVELOPMENT_NAME;
@@ -196,16 +196,15 @@ fn reported(name: &str, status: &Status, asked: (u64, u64)) -> Vec<Finding> {
     let mut found =
         vec![Finding::ok("reachable", name, format!("{}, version {}", status.role, status.version))];
     if !status.fault.is_empty() {
-        let next = match status.fault.contains("starts by itself when it is back") {
-            true => "put the file back on its machine",
-            false => "docs/operations/runbook/damaged-node.md, or diverged-node.md if it says so",
+        let next = match status.trouble() {
+            Trouble::FileMissing => "put the file back on its machine",
+            _ => "docs/operations/runbook/damaged-node.md, or diverged-node.md if it says so",
         };
         found.push(Finding::fail("fault", name, &status.fault, next));
     }
     if !status.limitation.is_empty() {
-        let stands_still = [STALLED, STUCK].iter().any(|mark| status.limitation.contains(mark));
-        let verdict = if stands_still { Verdict::Fail } else { Verdict::Warn };
-        found.push(Finding::new(verdict, "limitation", name, &status.limitation, page_about(status)));
+        let (verdict, page) = judge_limitation(status);
+        found.push(Finding::new(verdict, "limitation", name, &status.limitation, page));
     }
     for peer in &status.refused_peers {
         let next = "docs/operations/upgrade.md";
@@ -236,22 +235,18 @@ fn reported(name: &str, status: &Status, asked: (u64, u64)) -> Vec<Finding> {
     found
 }
 
-/// Marks the limitation of a leader whose writes make no progress.
-const STALLED: &str = "this leader is stalled: ";
-/// The same for a follower.
-const STUCK: &str = "this follower is stuck: ";
-
-/// The page of the runbook about what limits a node.
-#[must_use]
-pub fn page_about(status: &Status) -> &'static str {
-    match status.limitation.as_str() {
-        _ if status.role == "waiting" => NODE_DOWN,
-        stall if stall.contains(STALLED) => "docs/operations/runbook/leader-stalled.md",
-        stuck if stuck.contains(STUCK) => "docs/operations/runbook/follower-stuck.md",
-        disk if disk.starts_with("read-only: ") => "docs/operations/runbook/disk-full.md",
-        signer if signer.contains("it does not cosign: ") => "docs/operations/signer.md",
-        wrong if wrong.contains("its clock is ") => "docs/operations/runbook/clock-wrong.md",
-        _ => "docs/operations/runbook/slow-disk.md",
+/// How grave the limitation of a node is, and the page of the runbook about it.
+fn judge_limitation(status: &Status) -> (Verdict, &'static str) {
+    match status.trouble() {
+        _ if status.role == "waiting" => (Verdict::Warn, NODE_DOWN),
+        Trouble::LeaderStalled => (Verdict::Fail, "docs/operations/runbook/leader-stalled.md"),
+        Trouble::FollowerStuck => (Verdict::Fail, "docs/operations/runbook/follower-stuck.md"),
+        Trouble::DiskNearlyFull => (Verdict::Warn, "docs/operations/runbook/disk-full.md"),
+        Trouble::SignerFails => (Verdict::Warn, "docs/operations/signer.md"),
+        Trouble::ClockWrong => (Verdict::Warn, "docs/operations/runbook/clock-wrong.md"),
+        Trouble::Slow => (Verdict::Warn, "docs/operations/runbook/slow-disk.md"),
+        // The node is of another release, and may stand still.
+        Trouble::Unspecified | Trouble::FileMissing => (Verdict::Fail, "docs/operations/runbook/README.md"),
     }
 }
 
@@ -480,7 +475,6 @@ mod tests {
         };
         let well = || status(1, 1);
         assert_eq!(verdicts(Status { fault: "x".into(), ..well() }, "fault"), Some(Verdict::Fail));
-        assert_eq!(verdicts(Status { limitation: "x".into(), ..well() }, "limitation"), Some(Verdict::Warn));
         assert_eq!(
             verdicts(Status { evidence_files: 1, ..well() }, "evidence of a lie"),
             Some(Verdict::Fail)
@@ -496,6 +490,34 @@ mod tests {
         assert_eq!(verdicts(Status { refused_peers, ..well() }, "refused"), Some(Verdict::Fail));
         let other = Status { version: "2".into(), ..status(2, 1) };
         assert_eq!(versions(&cluster([Some(well()), Some(other), None])).verdict, Verdict::Warn);
+    }
+
+    #[test]
+    fn each_trouble_leads_to_its_page() {
+        let first = |status: Status| reported("x", &status, (0, 0)).remove(1);
+        for (trouble, verdict, page) in [
+            (Trouble::Slow, Verdict::Warn, "slow-disk.md"),
+            (Trouble::ClockWrong, Verdict::Warn, "clock-wrong.md"),
+            (Trouble::DiskNearlyFull, Verdict::Warn, "disk-full.md"),
+            (Trouble::LeaderStalled, Verdict::Fail, "leader-stalled.md"),
+            (Trouble::FollowerStuck, Verdict::Fail, "follower-stuck.md"),
+            (Trouble::Unspecified, Verdict::Fail, "README.md"),
+        ] {
+            let found = first(Status { limitation: "x".into(), trouble: trouble.into(), ..status(1, 1) });
+            assert_eq!((found.check, found.verdict), ("limitation", verdict));
+            assert!(format!("{:?}", found.next).contains(page), "{found:?}");
+        }
+        let found = first(Status { fault: "x".into(), trouble: Trouble::FileMissing.into(), ..status(1, 1) });
+        assert!(format!("{:?}", found.next).contains("put the file back"), "{found:?}");
+    }
+
+    #[test]
+    fn a_stuck_follower_does_not_count_as_healthy() {
+        let stuck = Status { trouble: Trouble::FollowerStuck.into(), ..status(3, 1) };
+        assert_eq!(
+            quorum(&cluster([Some(status(1, 1)), Some(status(2, 1)), Some(stuck)])).verdict,
+            Verdict::Warn
+        );
     }
 
     #[test]
