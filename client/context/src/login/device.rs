@@ -7,11 +7,12 @@ use oauth2::{
     TokenResponse as _,
 };
 use quorate_core::system::login::{Provider, is_same_issuer};
+use reqwest::StatusCode;
 use serde::Deserialize;
 use zeroize::Zeroizing;
 
 use super::error::ProviderError;
-use super::oauth::{HTTP_ERROR, Registration, Tokens, Transport, endpoint, failure};
+use super::oauth::{Registration, Tokens, Transport, endpoint, failure};
 use super::refresh::Refresh;
 use crate::http;
 
@@ -132,8 +133,10 @@ impl DeviceFlow {
     /// Returns whether the secret will now be sent in the other way. The metadata lists the methods of the provider, but each
     /// client may be registered for only one of them.
     fn switch_method(&mut self, error: &ProviderError) -> bool {
-        let ProviderError::Refused { error, .. } = error else { return false };
-        let is_unauthenticated = error == "invalid_client" || error.starts_with(&format!("{HTTP_ERROR}401"));
+        let is_unauthenticated = match error {
+            ProviderError::Refused { error, .. } => error == "invalid_client",
+            error => matches!(error, ProviderError::Status(StatusCode::UNAUTHORIZED)),
+        };
         let switches = is_unauthenticated && !self.registration.client_secret.is_empty();
         self.registration.client_secret_basic ^= switches;
         switches
@@ -151,9 +154,7 @@ impl DeviceFlow {
                 let (challenge, verifier) = PkceCodeChallenge::new_random_sha256();
                 Ok((self.request_code(Some(challenge)).await?, Some(verifier)))
             }
-            Err(ProviderError::Refused { error, .. }) if error.starts_with(&format!("{HTTP_ERROR}404")) => {
-                Err(ProviderError::NoDeviceFlow)
-            }
+            Err(ProviderError::Status(StatusCode::NOT_FOUND)) => Err(ProviderError::NoDeviceFlow),
             code => Ok((code?, None)),
         }
     }

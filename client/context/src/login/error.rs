@@ -75,6 +75,8 @@ pub enum ProviderError {
     NoDeviceFlow,
     #[error("it refused with {error}{}", description.as_ref().map_or_else(String::new, |text| format!(" ({text})")))]
     Refused { error: String, description: Option<String> },
+    #[error("it refused with HTTP {0}")]
+    Status(reqwest::StatusCode),
     #[error("the code expired before it was confirmed")]
     CodeExpired,
     #[error("it issued no ID token")]

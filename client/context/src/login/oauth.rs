@@ -20,9 +20,6 @@ use crate::http::{self, HttpError};
 /// The lifetime of a device code whose provider states none.
 const DEFAULT_LIFETIME_S: u64 = 600;
 
-/// The prefix of the error code that stands for a refusal without one.
-pub(super) const HTTP_ERROR: &str = "HTTP ";
-
 /// What OpenID Connect adds to a token response.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct OpenIdFields {
@@ -115,7 +112,8 @@ pub(super) fn standardise(status: StatusCode, body: &[u8]) -> Result<(StatusCode
         }
         _ if is_temporary => return Err(HttpError::Status(status)),
         _ if !status.is_success() => {
-            return Ok((status, json!({ "error": format!("{HTTP_ERROR}{status}") })));
+            // The status stands in for the missing error code, so that polling ends.
+            return Ok((status, json!({ "error": status.as_str() })));
         }
         Ok(fields) => fields,
         Err(_) => Map::new(),
@@ -138,13 +136,14 @@ pub(super) fn standardise(status: StatusCode, body: &[u8]) -> Result<(StatusCode
 /// Not a `From` implementation, which would make the crate `oauth2` part of our public API.
 pub(super) fn failure(error: RequestTokenError<HttpError, DeviceCodeErrorResponse>) -> ProviderError {
     match error {
-        RequestTokenError::ServerResponse(refusal) => match refusal.error().as_ref() {
-            "expired_token" => ProviderError::CodeExpired,
-            error => ProviderError::Refused {
-                error: error.to_owned(),
-                description: refusal.error_description().cloned(),
-            },
-        },
+        RequestTokenError::ServerResponse(refusal) => {
+            let error = refusal.error().as_ref();
+            match (error.parse(), refusal.error_description().cloned()) {
+                _ if error == "expired_token" => ProviderError::CodeExpired,
+                (Ok(status), None) => ProviderError::Status(status),
+                (_, description) => ProviderError::Refused { error: error.to_owned(), description },
+            }
+        }
         RequestTokenError::Request(error) => error.into(),
         RequestTokenError::Parse(error, _) => HttpError::Json(error.into_inner()).into(),
         RequestTokenError::Other(problem) => ProviderError::Invalid(problem),
@@ -167,7 +166,10 @@ mod tests {
             let (status, body) = read(status, r#"{"error":"slow_down"}"#).unwrap();
             assert_eq!((status, &body["error"]), (StatusCode::BAD_REQUEST, &json!("slow_down")));
         }
-        assert_eq!(read(404, "<html>").unwrap().1["error"], "HTTP 404 Not Found");
+        let refusal = serde_json::from_value(read(404, "<html>").unwrap().1).unwrap();
+        let error = failure(RequestTokenError::ServerResponse(refusal));
+        assert!(matches!(error, ProviderError::Status(StatusCode::NOT_FOUND)));
+        assert_eq!(error.to_string(), "it refused with HTTP 404 Not Found");
         assert!(matches!(read(502, "<html>"), Err(HttpError::Status(_))));
     }
 
