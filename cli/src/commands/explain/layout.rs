@@ -139,11 +139,11 @@ impl Page {
         }
     }
 
-    fn refusal(&mut self, Refusal { rule, reason, next, .. }: &Refusal) {
+    fn refusal(&mut self, Refusal { rule, reason, next, is_next_explained, .. }: &Refusal) {
         self.0.push('\n');
         self.field("failed rule", &format!("{}: {reason}", rule.word()));
         // This page replaces such advice.
-        if !next.contains("`quorate explain ") && !next.contains("`quorate retract ") {
+        if !is_next_explained {
             self.field("  next", next);
         }
     }
@@ -220,6 +220,17 @@ fn seconds(time: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn advice_that_leads_to_this_page_is_left_out() {
+        let mut refusal = Refusal::new(quorate_gate::Rule::Untrusted, "a", "why", "what");
+        for is_next_explained in [false, true] {
+            refusal.is_next_explained = is_next_explained;
+            let mut page = Page::default();
+            page.refusal(&refusal);
+            assert_eq!(page.0.contains("what"), !is_next_explained);
+        }
+    }
 
     #[test]
     fn text_from_the_ledger_stays_in_its_column() {

@@ -32,7 +32,8 @@ impl AttestationRule {
             };
             let next =
                 format!("use another build; if the report is wrong, {}", retraction(profile, document));
-            Some(Refusal::new(Rule::Attestations, &profile.review.artifact.name, reason, next))
+            let refusal = Refusal::new(Rule::Attestations, &profile.review.artifact.name, reason, next);
+            Some(Refusal { is_next_explained: true, ..refusal })
         })
     }
 

@@ -42,6 +42,9 @@ pub struct Refusal {
     pub reason: String,
     /// What to do about it.
     pub next: String,
+    /// Whether `next` leads only to what `quorate explain` shows: the cause, or the command that retracts a document.
+    #[serde(skip)]
+    pub is_next_explained: bool,
     /// The severity.
     #[serde(rename = "verdict")]
     pub outcome: Outcome,
@@ -171,7 +174,16 @@ impl Refusal {
             _ => Verdict::Unknown,
         };
         let (artifact, reason, next) = (artifact.to_owned(), reason.to_string(), next.into());
-        Self { rule, artifact, reason, next, outcome: status.outcome(), advisory: None, status }
+        Self {
+            rule,
+            artifact,
+            reason,
+            next,
+            is_next_explained: false,
+            outcome: status.outcome(),
+            advisory: None,
+            status,
+        }
     }
 
     pub(super) fn with_status(self, status: Verdict) -> Self {

@@ -4,6 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use quorate_core::hash::Hash;
+
 use super::approvals::{Tally, names_manifest};
 use super::attestations::retraction;
 use super::decision::{Decision, Refusal, Rule};
@@ -71,10 +73,7 @@ pub fn needs_profile(review: &Review) -> bool {
 pub fn adverse_facts(policy: &GatePolicy, review: &Review, profile: Option<&Profile>) -> Vec<Refusal> {
     let name = &review.artifact.name;
     // A digest without a record does not lead to the package URL that a range covers.
-    let explain = match &review.decisive().advisory {
-        Some(id) => explain_advisory(id),
-        None => format!("`quorate explain hash:{}` shows why", review.artifact.sha256),
-    };
+    let cause = Cause { advisory: review.decisive().advisory.as_deref(), key: review.artifact.sha256 };
     let withdrawn = |Assessment { verdict, reason, advisory, .. }: &Assessment| {
         let rule = match verdict.outcome() {
             Outcome::Untrusted => Rule::Untrusted,
@@ -82,7 +81,7 @@ pub fn adverse_facts(policy: &GatePolicy, review: &Review, profile: Option<&Prof
             Outcome::Unknown | Outcome::Passed => Rule::Unknown,
         };
         let reason = format!("it is {} ({reason})", verdict.word());
-        let refusal = Refusal::new(rule, name, reason, format!("use another version; {explain}"));
+        let refusal = cause.refusal(rule, name, reason, "use another version");
         Refusal { advisory: advisory.clone(), ..refusal.with_status(*verdict) }
     };
     let mut refusals = Vec::from_iter(match review.artifact.kind {
@@ -92,15 +91,28 @@ pub fn adverse_facts(policy: &GatePolicy, review: &Review, profile: Option<&Prof
     });
     if let Some(profile) = profile.filter(|_| needs_profile(review)) {
         if policy.components != Components::Ignore {
-            refusals.extend(document_refusals(policy, profile, &explain));
+            refusals.extend(document_refusals(policy, profile, cause));
         }
         refusals.extend(policy.attestations.iter().filter_map(|rule| rule.failure(policy, profile)));
     }
     refusals
 }
 
-fn explain_advisory(id: &str) -> String {
-    format!("`quorate advisory show {}` shows why", shell_word(id))
+/// Where a person looks up why something is withdrawn: under its advisory, or else under its key.
+#[derive(Clone, Copy)]
+struct Cause<'a> {
+    advisory: Option<&'a str>,
+    key: Hash,
+}
+
+impl Cause<'_> {
+    fn refusal(self, rule: Rule, name: &str, reason: String, remedy: &str) -> Refusal {
+        let next = match self.advisory {
+            Some(id) => format!("{remedy}; `quorate advisory show {}` shows why", shell_word(id)),
+            None => format!("{remedy}; `quorate explain hash:{}` shows why", self.key),
+        };
+        Refusal { is_next_explained: self.advisory.is_none(), ..Refusal::new(rule, name, reason, next) }
+    }
 }
 
 /// The most severe assessment that the policy refuses, other than the mere absence of a record.
@@ -112,14 +124,14 @@ fn withdrawal(unsupported: Action, review: &Review) -> Option<&Assessment> {
 }
 
 /// Every SBOM counts, whoever stored it, because a component can only add a refusal.
-fn document_refusals(policy: &GatePolicy, profile: &Profile, explain: &str) -> Vec<Refusal> {
+fn document_refusals(policy: &GatePolicy, profile: &Profile, cause: Cause<'_>) -> Vec<Refusal> {
     let artifact = &profile.review.artifact;
     let name = &artifact.name;
     // By reason, so that a component that two SBOMs list is reported once.
     let mut refusals = BTreeMap::new();
     let mut add = |refusal: Refusal| refusals.insert(refusal.reason.clone(), refusal);
     for (document, review) in profile.withdrawn_components() {
-        withdrawn_component(policy, name, review, Some((document, explain))).map(&mut add);
+        withdrawn_component(policy, name, review, Some((document, cause))).map(&mut add);
     }
     if policy.unknown_components == Action::Refuse {
         for (_, review) in profile.components() {
@@ -137,6 +149,7 @@ fn document_refusals(policy: &GatePolicy, profile: &Profile, explain: &str) -> V
         add(Refusal {
             outcome,
             status: Verdict::Invalid,
+            is_next_explained: true,
             ..Refusal::new(Rule::Components, name, reason, next)
         });
     }
@@ -147,22 +160,18 @@ fn document_refusals(policy: &GatePolicy, profile: &Profile, explain: &str) -> V
 }
 
 /// Why a withdrawn component makes the policy refuse the artifact `name`. `listing` is the SBOM that lists the component, with
-/// the command that explains the artifact.
+/// the place where the artifact is explained.
 fn withdrawn_component(
     policy: &GatePolicy,
     name: &str,
     review: &Review,
-    listing: Option<(&Document, &str)>,
+    listing: Option<(&Document, Cause<'_>)>,
 ) -> Option<Refusal> {
     let assessment = withdrawal(policy.unsupported_components, review)?;
-    let (document, explain) = listing.unzip();
-    let explain = match (explain, &assessment.advisory) {
-        (Some(explain), _) => explain.to_owned(),
-        (None, Some(id)) => explain_advisory(id),
-        (None, None) => format!("`quorate explain hash:{}` shows why", assessment.key),
-    };
+    let (document, cause) = listing.unzip();
+    let cause = cause.unwrap_or(Cause { advisory: assessment.advisory.as_deref(), key: assessment.key });
     let reason = review.describe(assessment, document);
-    let refusal = Refusal::new(Rule::Components, name, reason, format!("use a build without it; {explain}"));
+    let refusal = cause.refusal(Rule::Components, name, reason, "use a build without it");
     Some(Refusal { advisory: assessment.advisory.clone(), ..refusal.with_status(assessment.verdict) })
 }
 
