@@ -82,7 +82,8 @@ pub(super) enum Data {
     Erase(erase::Args),
     Tx(tx::Args),
     Watch(watch::Args),
-    Ledger(ledger::Args),
+    #[command(subcommand)]
+    Ledger(ledger::Command),
     Import(import::Args),
 }
 
@@ -111,7 +112,8 @@ pub(super) enum Trails {
     Sql(sql::Args),
     Export(export::Args),
     Mirror(mirror::Args),
-    Trail(trail::Args),
+    #[command(subcommand)]
+    Trail(trail::Command),
 }
 
 impl Trails {
@@ -137,7 +139,8 @@ pub(super) enum Artifacts {
     Explain(explain::Args),
     #[command(about = "Record that artifacts are no longer maintained", after_help = untrust::UNSUPPORT_HELP)]
     Unsupport(untrust::Args),
-    Advisory(advisory::Args),
+    #[command(subcommand)]
+    Advisory(advisory::Command),
     Retract(retract::Args),
     Inspect(inspect::Args),
     List(list::Args),
@@ -145,8 +148,10 @@ pub(super) enum Artifacts {
     Impact(impact::Args),
     Attest(attest::Args),
     Sigstore(sigstore::Args),
-    Notary(notary::Args),
-    Gate(gate::Args),
+    #[command(subcommand)]
+    Notary(notary::Command),
+    #[command(subcommand)]
+    Gate(gate::Command),
     Gateway(gateway::Args),
 }
 
@@ -179,8 +184,10 @@ pub(super) enum Monitoring {
     Verify(verify::Args),
     Status(status::Args),
     Checkpoint(checkpoint::Args),
-    Policy(policy::Args),
-    Evidence(evidence::Args),
+    #[command(subcommand)]
+    Policy(policy::Command),
+    #[command(subcommand)]
+    Evidence(evidence::Command),
     Audit(audit::Args),
     Top(status::top::Args),
     Console(console::Args),
@@ -213,18 +220,23 @@ pub(super) enum Cluster {
     #[cfg(feature = "server")]
     Dev(dev::Args),
     Init(init::Args),
-    Backup(backup::Args),
+    #[command(subcommand)]
+    Backup(backup::Command),
     #[cfg(feature = "server")]
     Server(server::Args),
-    Member(member::Args),
+    #[command(subcommand)]
+    Member(member::Command),
     #[cfg(feature = "server")]
     Join(join::Args),
-    Certificates(certificates::Args),
-    Signer(signer::Args),
+    #[command(subcommand)]
+    Certificates(certificates::Command),
+    #[command(subcommand)]
+    Signer(signer::Command),
     #[cfg(feature = "server")]
     Recover(recover::Args),
     Plan(plan::Args),
-    Bench(bench::Args),
+    #[command(subcommand)]
+    Bench(bench::Command),
 }
 
 impl Cluster {
@@ -253,10 +265,12 @@ impl Cluster {
 #[derive(Debug, Subcommand)]
 pub(super) enum Security {
     Apply(apply::Args),
-    Access(access::Args),
+    #[command(subcommand)]
+    Access(access::Command),
     Login(login::Args),
     Logout(login::LogoutArgs),
-    Hardening(hardening::Args),
+    #[command(subcommand)]
+    Hardening(hardening::Command),
 }
 
 impl Security {
@@ -274,7 +288,8 @@ impl Security {
 /// Set up the command line
 #[derive(Debug, Subcommand)]
 pub(super) enum Settings {
-    Context(context::Args),
+    #[command(subcommand)]
+    Context(context::Command),
     Options(options::Args),
     Completions(completions::Args),
     Manual(manual::Args),

@@ -22,7 +22,7 @@ use grants::{GrantArgs, RevokeArgs};
 use keys::KeyArgs;
 
 /// Manage access control: principals, roles and keys
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Subcommand)]
 #[command(after_help = "\
 These commands require administrator access. Pass an operator certificate with --cert and --cert-key
 (`quorate init` writes one to operator/), or use the API key of a principal with the administrator
@@ -48,13 +48,7 @@ Roles on ledgers (--ledger NAME, 'team-*' or '*'):
 Cluster-wide roles:
   operator       manages members, leadership and ledger freezes, but cannot read contents
   administrator  has full access, and manages principals, roles and keys")]
-pub(crate) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
+pub(crate) enum Command {
     /// List principals with their roles and keys
     List,
     /// Add a principal with a role and a new API key, which is shown only once
@@ -122,14 +116,14 @@ that was created with --unsigned.
     Open,
 }
 
-pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    if let Command::Certificate { out, if_not_exists } = &args.command {
+pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> {
+    if let Command::Certificate { out, if_not_exists } = command {
         return keys::write_certificate(global, out, *if_not_exists);
     }
     // --ledger says where a role holds, which may be several ledgers. The session is about none of them.
     let settings = global.without_ledger();
     online(&settings, async |session| {
-        let access = match &args.command {
+        let access = match command {
             Command::Add { name, grant, key } => {
                 return keys::add(session, name, Some(grant.checked(global)?), key).await;
             }
@@ -143,7 +137,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             Command::Issuer(command) => return issuer::run(session, command).await,
             Command::List | Command::Certificate { .. } => session.client.list_access().await?,
         };
-        if let Command::List = args.command {
+        if let Command::List = command {
             session.output.warn_all(grants_of(&access, ANONYMOUS).iter().filter_map(warnings::of_public));
             session.output.warn_all(warnings::of_builders(&access, ANONYMOUS));
         }

@@ -12,7 +12,7 @@ use crate::error::{CliError, Exit};
 use crate::session::online;
 
 /// Import OSV advisories, and list or lift the version ranges that they block
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Subcommand)]
 #[command(after_help = "\
 An advisory untrusts ranges of package versions, including versions that are recorded later. It
 comes from an OSV feed, or from `quorate untrust` with a range.
@@ -21,13 +21,7 @@ comes from an OSV feed, or from `quorate untrust` with a range.
   quorate advisory show MAL-2026-1
   quorate authenticate sbom://app.cdx.json --allow unknown
   quorate advisory list pkg:npm/left-pad")]
-pub(crate) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
+pub(crate) enum Command {
     Import(import::Args),
     /// List the ranges and exceptions that are in force
     List {
@@ -60,8 +54,8 @@ or if --id names it. Withdrawing a name that --id has selected also ends that se
     Exempt(exempt::Args),
 }
 
-pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    online(global, async |session| match &args.command {
+pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> {
+    online(global, async |session| match command {
         Command::Import(args) => import::run(session, args).await,
         Command::List { package } => ranges::list(session, package.as_deref()).await,
         Command::Show { id } => ranges::show(session, id).await,

@@ -24,16 +24,10 @@ pub(crate) use create::show_progress;
 pub(crate) use restore::{Continued, refused};
 
 /// Create, verify and restore backups
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Subcommand)]
 #[command(after_help = "  quorate backup create --out /backup/prod
   quorate backup verify /backup/prod --policy default.policy")]
-pub(crate) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
+pub(crate) enum Command {
     Create(create::Args),
     Verify(verify::Args),
     #[cfg(feature = "server")]
@@ -45,8 +39,8 @@ enum Command {
     Import(export::ImportArgs),
 }
 
-pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    match &args.command {
+pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> {
+    match command {
         Command::Create(args) => create::run(global, args),
         Command::Verify(args) => verify::run(global, args),
         #[cfg(feature = "server")]

@@ -28,7 +28,7 @@ use args::{SweepArgs, WorkloadArgs};
 use sweep::Sweep;
 
 /// Measure the throughput and latency of a cluster
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Subcommand)]
 #[command(after_help = "  quorate bench put --clients 256
   quorate bench put --rate 4000 --duration 60s
   quorate bench put --clients 256 --stream
@@ -42,21 +42,15 @@ use sweep::Sweep;
 Without --rate, each client sends its next request when it receives the previous response (closed
 loop). With --rate, requests are sent on a fixed schedule regardless of response times, and latency
 is measured from the scheduled time (open loop).")]
-pub(crate) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
+pub(crate) enum Command {
     #[command(flatten)]
     One(WorkloadArgs),
     /// Run a workload at several client counts or request rates, and chart the results
     Sweep(SweepArgs),
 }
 
-pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    online(global, async |session| match &args.command {
+pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> {
+    online(global, async |session| match command {
         Command::One(workload) => one(global, session, workload).await,
         Command::Sweep(args) => sweep(global, session, args).await,
     })

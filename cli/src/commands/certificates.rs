@@ -15,16 +15,10 @@ use crate::error::{CliError, Exit};
 use crate::output::{Table, text, time};
 
 /// Manage node and operator certificates
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Subcommand)]
 #[command(after_help = "  quorate certificates renew --authority cluster/authority cluster/node-1
   quorate certificates operator --authority authority --cluster-file cluster.toml --out operator-2")]
-pub(crate) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
+pub(crate) enum Command {
     /// Renew certificates that expire soon
     #[command(after_help = "\
 Renews the client-facing and peer certificates of nodes, and operator certificates. A renewed
@@ -87,8 +81,8 @@ struct Document<'a> {
     certificates: &'a [Renewed],
 }
 
-pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    match &args.command {
+pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> {
+    match command {
         Command::Renew { authority, within, hosts, folders } => {
             if !hosts.is_empty() && folders.len() > 1 {
                 return Err(wrong("--host applies to one node, but several directories were given"));

@@ -15,7 +15,7 @@ use crate::process::block_on;
 use crate::session::client_builder;
 
 /// Manage contexts, which are named connection settings
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Subcommand)]
 #[command(after_help = "\
 A context holds the endpoints, trust policies, certificates and trust store of one cluster, and the
 ledger to use there. `quorate dev` creates a context named dev. If you pass endpoints together with
@@ -31,13 +31,7 @@ are not used.
   quorate context remove prod
   quorate context add packages --from https://downloads.example/packages.json \\
     --fingerprint \"$FINGERPRINT\"")]
-pub(crate) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
+pub(crate) enum Command {
     /// List all contexts
     List,
     /// Save the settings given by flags and environment variables as a context
@@ -116,14 +110,14 @@ impl Shown {
     }
 }
 
-pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> {
     let output = global.output();
-    if let Command::Show { name } = &args.command {
+    if let Command::Show { name } = command {
         return show(global, name.as_deref());
     }
     let path = contexts_file()?;
     let mut contexts = Contexts::load(&path)?;
-    match &args.command {
+    match command {
         Command::List | Command::Show { .. } => {}
         Command::Add { name, from, fingerprint, if_not_exists } => {
             let context = match from.as_deref().zip(fingerprint.as_ref()) {

@@ -17,7 +17,7 @@ use crate::output::{Table, text};
 mod submit;
 
 /// Verify or submit evidence of node misbehaviour
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Subcommand)]
 #[command(after_help = "\
 When a command finds signed statements that contradict each other, it saves them as evidence,
 submits them to the cluster and exits with code 10. Anyone can verify the evidence file offline
@@ -25,13 +25,7 @@ using only public keys.
 
   quorate evidence verify evidence-default-26-0a1b2c3d.json --policy default.policy
   quorate evidence submit evidence-default-26-0a1b2c3d.json")]
-pub(crate) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
+pub(crate) enum Command {
     /// Verify evidence and report whose keys signed it; exits with code 10 if it proves nothing
     Verify {
         /// Evidence file
@@ -65,8 +59,8 @@ struct Document {
     verified: bool,
 }
 
-pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    match &args.command {
+pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> {
+    match command {
         Command::Verify { file, cluster_file } => verify(global, file, cluster_file.as_deref()),
         Command::Submit { file } => submit::run(global, file),
     }

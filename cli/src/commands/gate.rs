@@ -12,20 +12,14 @@ use crate::error::{CliError, Exit};
 use crate::gate::{BreakGlassArgs, Checks, with_session};
 
 /// Check the package files of an apt or dnf transaction
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Subcommand)]
 #[command(after_help = "\
 The packages quorate-apt and quorate-dnf call these commands (docs/packages.md). Each file must pass
 the gate policy of its repository. To check other artifacts, use `quorate authenticate --gate`.
 
   quorate gate apt --repositories repositories.toml < transaction.txt
   quorate gate packages --repositories repositories.toml < transaction.json")]
-pub(crate) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
+pub(crate) enum Command {
     /// Read a transaction from stdin, as apt passes it to a DPkg::Pre-Install-Pkgs hook of version 3
     Apt(Options),
     /// Read a transaction from stdin as a JSON array; each file has path, type, name, version and repositories
@@ -33,7 +27,7 @@ enum Command {
 }
 
 #[derive(Debug, clap::Args)]
-struct Options {
+pub(crate) struct Options {
     /// File that assigns a gate policy to each repository
     #[arg(long, value_name = "FILE")]
     repositories: PathBuf,
@@ -42,13 +36,13 @@ struct Options {
     break_glass: BreakGlassArgs,
 }
 
-pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    let (Command::Apt(options) | Command::Packages(options)) = &args.command;
+pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> {
+    let (Command::Apt(options) | Command::Packages(options)) = command;
     let mut checks = Checks::new(&options.break_glass);
     let input = read_list(Path::new("-"))?;
     // A transaction that installs nothing reads no configuration, so that no mistake in it can stop a removal.
     let read_repositories = || Repositories::read(&options.repositories);
-    match args.command {
+    match *command {
         Command::Apt(_) => {
             let transaction =
                 apt::Transaction::parse(&String::from_utf8_lossy(&input)).map_err(CliError::other)?;

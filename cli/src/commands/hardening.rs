@@ -21,7 +21,7 @@ mod show;
 use show::table;
 
 /// Manage the signatures that writes and administrative changes require
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Subcommand)]
 #[command(after_help = "\
 In a hardened cluster, every replica verifies that each write is signed by its author, and each
 administrative change by a listed administrator key. Commands sign with the credential that they
@@ -38,13 +38,7 @@ A KEY is a key ID, a unique prefix of one, or a certificate file. See docs/opera
   quorate hardening rotate-recovery-key --recovery-dir recovery-2 \\
     --cert recovery/recovery.crt --cert-key recovery/recovery.key
   quorate hardening require-signatures 'release-*'")]
-pub(crate) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
+pub(crate) enum Command {
     /// Harden a running cluster and require signed writes, permanently, after showing the effects
     Enable(EnableArgs),
     /// Show the administrator keys, the recovery key, the signed ledgers and the unsigned credentials
@@ -94,7 +88,7 @@ enum Command {
 }
 
 #[derive(Debug, clap::Args)]
-struct EnableArgs {
+pub(crate) struct EnableArgs {
     /// Directory for recovery.crt and recovery.key, required unless the cluster is hardened; a key that is already there is used
     #[arg(long, value_name = "DIR")]
     recovery_dir: Option<PathBuf>,
@@ -115,8 +109,8 @@ struct EnableArgs {
     yes: bool,
 }
 
-pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    match &args.command {
+pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> {
+    match command {
         Command::Show => {
             let records = online(global, async |session| Ok(session.client.system_records().await?))?;
             global.output().result("hardening", &Report::of(&records, false, clock::now()), table)

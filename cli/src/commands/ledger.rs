@@ -15,19 +15,13 @@ mod archive;
 mod drop;
 
 /// Create, list, freeze, archive and drop ledgers
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Subcommand)]
 #[command(after_help = "  quorate ledger create builds
   quorate ledger create builds --if-not-exists  # in a script that may run again
   quorate ledger list
   quorate ledger show builds
   quorate ledger thaw builds")]
-pub(crate) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
+pub(crate) enum Command {
     /// Create a ledger; ledger names cannot be reused
     Create {
         /// Name of the ledger: up to 64 lowercase letters, digits, dots, hyphens and underscores
@@ -111,7 +105,7 @@ The signers must satisfy your policy.
 }
 
 #[derive(Debug, clap::Args)]
-struct Change {
+pub(crate) struct Change {
     /// Name of the ledger
     #[arg(value_name = "NAME")]
     name: String,
@@ -123,8 +117,8 @@ struct Change {
     expect_revision: Option<u64>,
 }
 
-pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    match &args.command {
+pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> {
+    match command {
         Command::Verify(args) => archive::verify(global, args),
         Command::Archive(args) => archive::archive(global, args),
         Command::Drop(args) => drop::run(global, args),

@@ -22,7 +22,7 @@ mod remove;
 use change::{Change, wait_for};
 
 /// List, add, replace and remove nodes
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Subcommand)]
 #[command(after_help = "\
 These commands require the operator role. Pass an operator certificate with --cert and --cert-key
 (`quorate init` writes one to operator/). A membership change continues if the command is
@@ -39,13 +39,7 @@ interrupted; run the same command again to resume waiting for it.
   quorate member depose 1
   quorate member drain 3
   quorate member move --node 2=ledger-2.new.example")]
-pub(crate) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
+pub(crate) enum Command {
     /// List the nodes, their replication lag, and any membership change in progress
     List,
     /// Create a single-use invitation with which a new node can join
@@ -116,13 +110,13 @@ struct Drained {
     drained: bool,
 }
 
-pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    if let Command::Move(args) = &args.command
+pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> {
+    if let Command::Move(args) = command
         && args.is_offline()
     {
         return move_nodes::write(global, args);
     }
-    online(global, async |session| carry_out(global, session, &args.command).await)
+    online(global, async |session| carry_out(global, session, command).await)
 }
 
 async fn carry_out(global: &Global, session: &Session, command: &Command) -> Result<Exit, CliError> {

@@ -12,15 +12,9 @@ use crate::output::text;
 use crate::session::{Session, online};
 
 /// Configure and migrate a ledger that holds artifacts
-#[derive(Debug, clap::Args)]
-#[command(after_help = "  quorate notary migrate --ledger builds --dry-run")]
-pub(crate) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
 #[derive(Debug, Subcommand)]
-enum Command {
+#[command(after_help = "  quorate notary migrate --ledger builds --dry-run")]
+pub(crate) enum Command {
     /// Show how the ledger treats untrusted artifacts
     #[command(after_help = "\
 Every ledger requires --retrust for a lift, and the nodes accept one only from a notary or an
@@ -54,7 +48,7 @@ If the ledger holds a Sigstore log, the migration also seals the log's signers.
 }
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
-enum Retrust {
+pub(crate) enum Retrust {
     /// Fail without writing anything
     Explicit,
 }
@@ -81,8 +75,8 @@ struct Migrated {
     sha256: String,
 }
 
-pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    online(global, async |session| match args.command {
+pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> {
+    online(global, async |session| match *command {
         Command::Settings { retrust: None | Some(Retrust::Explicit) } => settings(session).await,
         Command::Migrate { dry_run } => migrate(session, dry_run).await,
     })

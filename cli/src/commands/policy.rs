@@ -19,16 +19,10 @@ mod membership;
 mod publish;
 
 /// Show or export the trust policy
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Subcommand)]
 #[command(after_help = "  quorate policy show
   quorate policy export --ledger builds --out builds.policy")]
-pub(crate) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
+pub(crate) enum Command {
     /// Show the current trust policy and what it guarantees
     Show,
     /// Print or save the trust policy of one ledger (--ledger), with a fingerprint for out-of-band comparison
@@ -111,13 +105,13 @@ struct Exported {
     policy: String,
 }
 
-pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> {
     let settings = global.settings()?;
     let (files, has_cluster) = (settings.policy, !settings.endpoints.is_empty());
     let policy = policy_files::load(&files)?;
     let ledger = global.ledger_name()?;
     let ledger = ledger.as_str();
-    match &args.command {
+    match command {
         Command::Show => {
             global.output().result("policy", &Report::of(&policy, &files), |report| table(report, &policy))
         }

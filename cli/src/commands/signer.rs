@@ -13,7 +13,7 @@ use crate::output::Output;
 use crate::process::{StopSignal, block_on};
 
 /// Keep a node's cosigner key in a PKCS#11 token
-#[derive(Debug, clap::Args)]
+#[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
 The node never sees the key or the PIN. It requests each signature over a socket, using the
 ssh-agent protocol. The token must support Ed25519. docs/operations/signer.md explains each step.
@@ -24,13 +24,7 @@ ssh-agent protocol. The token must support Ed25519. docs/operations/signer.md ex
   quorate signer public-key --module libsofthsm2.so --token quorate --pin-file pin
   quorate signer serve --socket /run/quorate-signer/socket --module libsofthsm2.so \\
     --token quorate --pin-file pin")]
-pub(crate) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, clap::Subcommand)]
-enum Command {
+pub(crate) enum Command {
     /// Generate a key in the token for a node that will join, and print its public key
     Generate {
         #[command(flatten)]
@@ -63,7 +57,7 @@ enum Command {
 
 /// Where the key is.
 #[derive(Debug, Clone, clap::Args)]
-struct TokenArgs {
+pub(crate) struct TokenArgs {
     /// PKCS#11 library supplied by the token's vendor
     #[arg(long, env = "QUORATE_PKCS11_MODULE", value_name = "FILE")]
     module: PathBuf,
@@ -94,10 +88,10 @@ struct Document {
     public_key: String,
 }
 
-pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> {
     abort::forbid_core_dumps();
     let output = global.output();
-    let (key, next) = match &args.command {
+    let (key, next) = match command {
         Command::Serve { socket, token } => return block_on(serve(socket, token.config(), output)),
         Command::PublicKey(token) => (Token::open(&token.config())?.key()?, None),
         Command::Generate { token, if_not_exists } => {

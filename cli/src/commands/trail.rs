@@ -13,7 +13,7 @@ mod show;
 mod verify;
 
 /// Keep events under one name, in ledgers that are rotated and archived on a schedule
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Subcommand)]
 #[command(after_help = "\
 A trail is one name for a sequence of ledgers. append, events, sql, mirror, export, erase and the
 gateway take that name as --ledger, and follow every rotation. See docs/trails.md.
@@ -23,13 +23,7 @@ gateway take that name as --ledger, and follow every rotation. See docs/trails.m
   quorate trail maintain audit --every month --keep 90d --archive-to /archive
   quorate trail show audit
   quorate trail verify audit")]
-pub(crate) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
+pub(crate) enum Command {
     /// Make a new or existing ledger the start of a trail (requires the administrator role)
     #[command(after_help = "\
 Creates the ledger NAME and the control ledger NAME.trail where they are missing, and extends the
@@ -73,14 +67,14 @@ to the final checkpoint of its predecessor. The exit code is 10 if a ledger is m
 }
 
 #[derive(Debug, clap::Args)]
-struct Name {
+pub(crate) struct Name {
     /// Name of the trail
     #[arg(value_name = "NAME")]
     name: String,
 }
 
-pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    match &args.command {
+pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> {
+    match command {
         // Creating a trail can always be repeated, and says if it changed nothing.
         Command::Create { trail: Name { name }, if_not_exists: _ } => {
             online(global, async |session| create::run(session, name).await)

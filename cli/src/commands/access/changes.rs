@@ -22,7 +22,7 @@ every issuer that it changed, and ends with the keys and issuers that are still 
   quorate access changes
   quorate access changes --certificate operator/operator.crt")]
 #[group(multiple = false)]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// List only what was done with the key that has this full ID
     #[arg(long, value_name = "ID", value_parser = parse_key_id)]
     key: Option<Hash>,

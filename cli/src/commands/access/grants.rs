@@ -13,7 +13,7 @@ use crate::session::Session;
 
 /// A role, and where it holds. The ledger is the global `--ledger`.
 #[derive(Debug, clap::Args)]
-pub(super) struct GrantArgs {
+pub(crate) struct GrantArgs {
     /// Role to grant
     #[arg(long, value_name = "ROLE", value_parser = PossibleValuesParser::new(Role::ALL.map(|(_, name)| name)))]
     role: String,
@@ -30,7 +30,7 @@ Active subscriptions end within one or two seconds on every node that is in cont
   quorate access revoke ci --key 3f9a01bc
   quorate access revoke ci --all
   quorate access revoke operator --certificate operator/operator.crt")]
-pub(super) struct RevokeArgs {
+pub(crate) struct RevokeArgs {
     /// Name of the principal
     #[arg(value_name = "NAME")]
     name: String,

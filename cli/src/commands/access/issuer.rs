@@ -19,7 +19,7 @@ use crate::output::{Table, text};
 use crate::session::Session;
 
 #[derive(Debug, Subcommand)]
-pub(super) enum Command {
+pub(crate) enum Command {
     /// Add an OpenID Connect identity provider or a CA, add a rule to one, or change its settings
     #[command(after_help = "\
 A token maps to the principal of the first rule whose claims all match. A claim value is either

@@ -23,7 +23,7 @@ use crate::session::Session;
 
 /// A key that the cluster is to know.
 #[derive(Debug, clap::Args)]
-pub(super) struct KeyArgs {
+pub(crate) struct KeyArgs {
     /// Lifetime of the key, such as 90d [default: that of --certificate, or else until revoked]
     #[arg(long = "expires-in", value_name = "DURATION", value_parser = parse_nonzero_duration)]
     expires: Option<Duration>,

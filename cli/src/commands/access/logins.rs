@@ -18,7 +18,7 @@ and key of each login remain, but not whose it was.
   quorate access logins --key 3f9a01bc
   quorate access logins --subject alice@corp.example
   quorate access logins --subject alice@corp.example --erase")]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// List only the logins with this subject, email address or user name
     #[arg(long, value_name = "TEXT")]
     subject: Option<String>,

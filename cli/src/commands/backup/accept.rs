@@ -17,7 +17,7 @@ the restored history is complete enough. First run `quorate backup reconcile` fo
 and repeat any untrusts, erasures and revocations that you know of. The acceptance cannot be undone.
 
   quorate backup accept --reason 'reconciled with node 3; the change log has no later untrust'")]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// Why the loss is acceptable; it is recorded permanently, and every client can read it
     #[arg(long, value_name = "TEXT")]
     reason: String,

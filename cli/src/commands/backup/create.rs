@@ -48,7 +48,7 @@ and none needs their secret keys. An interrupted encrypted run is repeated inste
 S3-compatible storage is configured as for the AWS CLI, such as with AWS_PROFILE, or with
 AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. For providers other than Amazon, also set
 AWS_ENDPOINT_URL, and AWS_ALLOW_HTTP=true if that URL uses http://.")]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// Destination: a directory or s3://BUCKET/PREFIX that is empty or holds an earlier backup of this cluster
     #[arg(long = "out", value_name = "PLACE")]
     to: Location,

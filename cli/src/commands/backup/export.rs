@@ -17,7 +17,7 @@ The backup is verified first. docs/formats.md describes the exported files, and
 core/examples/verify_export.rs verifies them without the quorate binary.
 
   quorate backup export /backup/prod --out export --policy default.policy")]
-pub(super) struct ExportArgs {
+pub(crate) struct ExportArgs {
     /// Location of the backup: a directory or s3://BUCKET/PREFIX
     #[arg(value_name = "PLACE")]
     from: Location,
@@ -36,7 +36,7 @@ pub(super) struct ExportArgs {
 /// Convert an export back to a backup
 #[derive(Debug, clap::Args)]
 #[command(after_help = "  quorate backup import export --out /backup/again")]
-pub(super) struct ImportArgs {
+pub(crate) struct ImportArgs {
     /// Directory containing the export
     #[arg(value_name = "EXPORT")]
     export: PathBuf,

@@ -31,7 +31,7 @@ Exits with code 1 if steps remain for you to take. docs/operations/restore.md ha
 
   quorate backup reconcile /backup/continuous --old-policy old/client/default.policy --dry-run
   quorate backup reconcile old/node-3/quorate.toml --old-policy old/client/default.policy --yes")]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// A backup (a directory or s3://BUCKET/PREFIX), an export, or a stopped node's configuration file
     source: Location,
 

@@ -28,7 +28,7 @@ Never start the old cluster again, because two clusters would then continue the 
     --node 1=ledger-1.example --node 2=ledger-2.example --node 3=ledger-3.example
 
 To prove that an old receipt is part of the new history, use `quorate verify --old-policy`.")]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// Location of the backup: a directory or s3://BUCKET/PREFIX
     #[arg(value_name = "PLACE")]
     from: Location,

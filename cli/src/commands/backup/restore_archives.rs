@@ -22,7 +22,7 @@ An archive returns to its recorded location if that is within --out, where comma
 before. Any other archive is written to a subdirectory of --out with the name of its ledger.
 
   quorate backup restore-archives /backup/prod --out /srv/archive")]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// Location of the backup: a directory or s3://BUCKET/PREFIX
     #[arg(value_name = "PLACE")]
     from: Location,

@@ -18,7 +18,7 @@ value whose erasure it records. Exits with code 10 if verification fails, or 1 i
 no backup.
 
   quorate backup verify /backup/prod --policy default.policy")]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// Location of the backup: a directory or s3://BUCKET/PREFIX
     #[arg(value_name = "PLACE")]
     from: Location,

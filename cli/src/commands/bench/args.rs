@@ -29,7 +29,7 @@ const MAX_RUNS: usize = 32;
   quorate bench sweep --over-clients 1,16,256 mixed --reads 50
   quorate bench sweep --over-clients 1,4,16 scan --page 1000
   quorate bench sweep --over-rates 500,1000,2000,4000 -o json verified-get --no-load")]
-pub(super) struct SweepArgs {
+pub(crate) struct SweepArgs {
     /// Run once for each of these client counts
     #[arg(
         long,
@@ -54,7 +54,7 @@ pub(super) struct SweepArgs {
 }
 
 #[derive(Debug, Clone, Subcommand)]
-pub(super) enum WorkloadArgs {
+pub(crate) enum WorkloadArgs {
     /// Write values
     Put(PutArgs),
     /// Read values from one node without proofs

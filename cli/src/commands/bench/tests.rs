@@ -14,10 +14,10 @@ fn command(line: &str) -> Command {
     use clap::Parser as _;
     #[derive(clap::Parser)]
     struct Only {
-        #[command(flatten)]
-        args: super::Args,
+        #[command(subcommand)]
+        command: Command,
     }
-    Only::try_parse_from(std::iter::once("bench").chain(line.split_whitespace())).unwrap().args.command
+    Only::try_parse_from(std::iter::once("bench").chain(line.split_whitespace())).unwrap().command
 }
 
 fn workload(line: &str) -> WorkloadArgs {

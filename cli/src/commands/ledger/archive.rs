@@ -21,7 +21,7 @@ use crate::output::{Table, text};
 use crate::session::online;
 
 #[derive(Debug, clap::Args)]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// Name of the ledger, which must be frozen
     #[arg(value_name = "NAME")]
     name: String,
@@ -36,7 +36,7 @@ pub(super) struct Args {
 }
 
 #[derive(Debug, clap::Args)]
-pub(super) struct VerifyArgs {
+pub(crate) struct VerifyArgs {
     /// Directory or s3://BUCKET/PREFIX of the archived ledger
     #[arg(value_name = "DIR")]
     dir: Location,

@@ -13,7 +13,7 @@ use crate::output::text;
 use crate::session::{Session, online};
 
 #[derive(Debug, clap::Args)]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// Name of the ledger, which must be frozen and archived
     #[arg(value_name = "NAME")]
     name: String,

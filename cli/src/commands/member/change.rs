@@ -11,7 +11,7 @@ use crate::session::Session;
 
 /// How a change is made.
 #[derive(Debug, clap::Args)]
-pub(super) struct Change {
+pub(crate) struct Change {
     /// Proceed only if this is still the current epoch (see `member list`), to guard against concurrent membership changes
     #[arg(long = "if-epoch", value_name = "EPOCH", default_value = "0", hide_default_value = true)]
     pub(super) expect_epoch: u64,

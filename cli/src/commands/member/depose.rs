@@ -7,7 +7,7 @@ use crate::error::{CliError, Exit};
 use crate::session::Session;
 
 #[derive(Debug, clap::Args)]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// ID of the node that must not lead
     #[arg(value_name = "NODE")]
     node: u64,

@@ -15,7 +15,7 @@ use crate::output::time;
 use crate::session::Session;
 
 #[derive(Debug, clap::Args)]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// The authority directory created by `quorate init`; its key never leaves this machine. Not needed for a cluster without TLS
     #[arg(long, value_name = "DIR")]
     authority: Option<PathBuf>,

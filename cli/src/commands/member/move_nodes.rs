@@ -29,7 +29,7 @@ repeating the command without --stopped. docs/operations/moving.md explains each
 
   quorate member move --node 1=10.1.0.1 --node 2=10.1.0.2 --node 3=10.1.0.3 \\
     --stopped node-1 node-2 node-3")]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// Node to move: its ID, its new host name or address, and its client and peer ports [default: 7400:7401]
     #[arg(long = "node", value_name = "ID=HOST[:CLIENT[:PEER]]", required = true, value_parser = NodeSpec::parse)]
     nodes: Vec<NodeSpec>,

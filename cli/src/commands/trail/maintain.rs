@@ -17,7 +17,7 @@ use crate::output::{text, time};
 use crate::session::with_archives;
 
 #[derive(Debug, clap::Args)]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// Name of the trail
     #[arg(value_name = "NAME")]
     name: String,

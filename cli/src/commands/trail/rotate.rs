@@ -6,7 +6,7 @@ use crate::error::{CliError, Exit};
 use crate::session::Session;
 
 #[derive(Debug, clap::Args)]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// Name of the trail
     #[arg(value_name = "NAME")]
     name: String,

@@ -11,7 +11,7 @@ use crate::output::{text, time};
 use crate::session::online;
 
 #[derive(Debug, clap::Args)]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// Name of the trail
     #[arg(value_name = "NAME")]
     name: String,
