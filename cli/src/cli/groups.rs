@@ -71,217 +71,142 @@ pub(super) struct Views {
     pub(super) help: fn() -> clap::Command,
 }
 
-/// Store keys and values
-#[derive(Debug, Subcommand)]
-pub(super) enum Data {
-    Put(put::Args),
-    Get(get::Args),
-    Scan(scan::Args),
-    History(history::Args),
-    Delete(delete::Args),
-    Erase(erase::Args),
-    Tx(tx::Args),
-    Watch(watch::Args),
-    #[command(subcommand)]
-    Ledger(ledger::Command),
-    Import(import::Args),
+/// Declares a group from its commands, each with the function that runs it.
+macro_rules! group {
+    (
+        $(#[$heading:meta])*
+        enum $group:ident {
+            $($(#[cfg($condition:meta)])? $(#[command($($setting:tt)*)])? $name:ident($args:ty) => $run:path,)*
+        }
+    ) => {
+        $(#[$heading])*
+        #[derive(Debug, Subcommand)]
+        pub(super) enum $group {
+            $($(#[cfg($condition)])? $(#[command($($setting)*)])? $name($args),)*
+        }
+
+        impl $group {
+            fn run(&self, global: &Global) -> Result<Exit, CliError> {
+                match self {
+                    $($(#[cfg($condition)])? Self::$name(args) => $run(global, args),)*
+                }
+            }
+        }
+    };
 }
 
-impl Data {
-    fn run(&self, global: &Global) -> Result<Exit, CliError> {
-        match self {
-            Self::Put(args) => put::run(global, args),
-            Self::Get(args) => get::run(global, args),
-            Self::Scan(args) => scan::run(global, args),
-            Self::History(args) => history::run(global, args),
-            Self::Delete(args) => delete::run(global, args),
-            Self::Erase(args) => erase::run(global, args),
-            Self::Tx(args) => tx::run(global, args),
-            Self::Watch(args) => watch::run(global, args),
-            Self::Ledger(args) => ledger::run(global, args),
-            Self::Import(args) => import::run(global, args),
-        }
+group! {
+    /// Store keys and values
+    enum Data {
+        Put(put::Args) => put::run,
+        Get(get::Args) => get::run,
+        Scan(scan::Args) => scan::run,
+        History(history::Args) => history::run,
+        Delete(delete::Args) => delete::run,
+        Erase(erase::Args) => erase::run,
+        Tx(tx::Args) => tx::run,
+        Watch(watch::Args) => watch::run,
+        #[command(subcommand)]
+        Ledger(ledger::Command) => ledger::run,
+        Import(import::Args) => import::run,
     }
 }
 
-/// Keep an audit trail
-#[derive(Debug, Subcommand)]
-pub(super) enum Trails {
-    Append(append::Args),
-    Events(events::Args),
-    Sql(sql::Args),
-    Export(export::Args),
-    Mirror(mirror::Args),
-    #[command(subcommand)]
-    Trail(trail::Command),
-}
-
-impl Trails {
-    fn run(&self, global: &Global) -> Result<Exit, CliError> {
-        match self {
-            Self::Append(args) => append::run(global, args),
-            Self::Events(args) => events::run(global, args),
-            Self::Sql(args) => sql::run(global, args),
-            Self::Export(args) => export::run(global, args),
-            Self::Mirror(args) => mirror::run(global, args),
-            Self::Trail(args) => trail::run(global, args),
-        }
+group! {
+    /// Keep an audit trail
+    enum Trails {
+        Append(append::Args) => append::run,
+        Events(events::Args) => events::run,
+        Sql(sql::Args) => sql::run,
+        Export(export::Args) => export::run,
+        Mirror(mirror::Args) => mirror::run,
+        #[command(subcommand)]
+        Trail(trail::Command) => trail::run,
     }
 }
 
-/// Protect a supply chain
-#[derive(Debug, Subcommand)]
-pub(super) enum Artifacts {
-    Notarize(notarize::Args),
-    Authenticate(authenticate::Args),
-    #[command(about = "Record that artifacts must not be used")]
-    Untrust(untrust::Args),
-    Explain(explain::Args),
-    #[command(about = "Record that artifacts are no longer maintained", after_help = untrust::UNSUPPORT_HELP)]
-    Unsupport(untrust::Args),
-    #[command(subcommand)]
-    Advisory(advisory::Command),
-    Retract(retract::Args),
-    Inspect(inspect::Args),
-    List(list::Args),
-    WhereUsed(where_used::Args),
-    Impact(impact::Args),
-    Attest(attest::Args),
-    Sigstore(sigstore::Args),
-    #[command(subcommand)]
-    Notary(notary::Command),
-    #[command(subcommand)]
-    Gate(gate::Command),
-    Gateway(gateway::Args),
-}
-
-impl Artifacts {
-    fn run(&self, global: &Global) -> Result<Exit, CliError> {
-        match self {
-            Self::Notarize(args) => notarize::run(global, args),
-            Self::Authenticate(args) => authenticate::run(global, args),
-            Self::Untrust(args) => untrust::untrust(global, args),
-            Self::Explain(args) => explain::run(global, args),
-            Self::Unsupport(args) => untrust::unsupport(global, args),
-            Self::Advisory(args) => advisory::run(global, args),
-            Self::Retract(args) => retract::run(global, args),
-            Self::Inspect(args) => inspect::run(global, args),
-            Self::List(args) => list::run(global, args),
-            Self::WhereUsed(args) => where_used::run(global, args),
-            Self::Impact(args) => impact::run(global, args),
-            Self::Attest(args) => attest::run(global, args),
-            Self::Sigstore(args) => sigstore::run(global, args),
-            Self::Notary(args) => notary::run(global, args),
-            Self::Gate(args) => gate::run(global, args),
-            Self::Gateway(args) => gateway::run(global, args),
-        }
+group! {
+    /// Protect a supply chain
+    enum Artifacts {
+        Notarize(notarize::Args) => notarize::run,
+        Authenticate(authenticate::Args) => authenticate::run,
+        #[command(about = "Record that artifacts must not be used")]
+        Untrust(untrust::Args) => untrust::untrust,
+        Explain(explain::Args) => explain::run,
+        #[command(about = "Record that artifacts are no longer maintained", after_help = untrust::UNSUPPORT_HELP)]
+        Unsupport(untrust::Args) => untrust::unsupport,
+        #[command(subcommand)]
+        Advisory(advisory::Command) => advisory::run,
+        Retract(retract::Args) => retract::run,
+        Inspect(inspect::Args) => inspect::run,
+        List(list::Args) => list::run,
+        WhereUsed(where_used::Args) => where_used::run,
+        Impact(impact::Args) => impact::run,
+        Attest(attest::Args) => attest::run,
+        Sigstore(sigstore::Args) => sigstore::run,
+        #[command(subcommand)]
+        Notary(notary::Command) => notary::run,
+        #[command(subcommand)]
+        Gate(gate::Command) => gate::run,
+        Gateway(gateway::Args) => gateway::run,
     }
 }
 
-/// Verify and monitor
-#[derive(Debug, Subcommand)]
-pub(super) enum Monitoring {
-    Verify(verify::Args),
-    Status(status::Args),
-    Checkpoint(checkpoint::Args),
-    #[command(subcommand)]
-    Policy(policy::Command),
-    #[command(subcommand)]
-    Evidence(evidence::Command),
-    Audit(audit::Args),
-    Top(status::top::Args),
-    Console(console::Args),
-    Health(health::Args),
-    Doctor(doctor::Args),
-    Metrics(metrics::Args),
-}
-
-impl Monitoring {
-    fn run(&self, global: &Global) -> Result<Exit, CliError> {
-        match self {
-            Self::Verify(args) => verify::run(global, args),
-            Self::Status(args) => status::run(global, args),
-            Self::Checkpoint(args) => checkpoint::run(global, args),
-            Self::Policy(args) => policy::run(global, args),
-            Self::Evidence(args) => evidence::run(global, args),
-            Self::Audit(args) => audit::run(global, args),
-            Self::Top(args) => status::top::run(global, args),
-            Self::Console(args) => console::run(global, args),
-            Self::Health(args) => health::run(global, args),
-            Self::Doctor(args) => doctor::run(global, args),
-            Self::Metrics(args) => metrics::run(global, args),
-        }
+group! {
+    /// Verify and monitor
+    enum Monitoring {
+        Verify(verify::Args) => verify::run,
+        Status(status::Args) => status::run,
+        Checkpoint(checkpoint::Args) => checkpoint::run,
+        #[command(subcommand)]
+        Policy(policy::Command) => policy::run,
+        #[command(subcommand)]
+        Evidence(evidence::Command) => evidence::run,
+        Audit(audit::Args) => audit::run,
+        Top(status::top::Args) => status::top::run,
+        Console(console::Args) => console::run,
+        Health(health::Args) => health::run,
+        Doctor(doctor::Args) => doctor::run,
+        Metrics(metrics::Args) => metrics::run,
     }
 }
 
-/// Operate a cluster
-#[derive(Debug, Subcommand)]
-pub(super) enum Cluster {
-    #[cfg(feature = "server")]
-    Dev(dev::Args),
-    Init(init::Args),
-    #[command(subcommand)]
-    Backup(backup::Command),
-    #[cfg(feature = "server")]
-    Server(server::Args),
-    #[command(subcommand)]
-    Member(member::Command),
-    #[cfg(feature = "server")]
-    Join(join::Args),
-    #[command(subcommand)]
-    Certificates(certificates::Command),
-    #[command(subcommand)]
-    Signer(signer::Command),
-    #[cfg(feature = "server")]
-    Recover(recover::Args),
-    Plan(plan::Args),
-    #[command(subcommand)]
-    Bench(bench::Command),
-}
-
-impl Cluster {
-    fn run(&self, global: &Global) -> Result<Exit, CliError> {
-        match self {
-            #[cfg(feature = "server")]
-            Self::Dev(args) => dev::run(global, args),
-            Self::Init(args) => init::run(global, args),
-            Self::Backup(args) => backup::run(global, args),
-            #[cfg(feature = "server")]
-            Self::Server(args) => server::run(global, args),
-            Self::Member(args) => member::run(global, args),
-            #[cfg(feature = "server")]
-            Self::Join(args) => join::run(global, args),
-            Self::Certificates(args) => certificates::run(global, args),
-            Self::Signer(args) => signer::run(global, args),
-            #[cfg(feature = "server")]
-            Self::Recover(args) => recover::run(global, args),
-            Self::Plan(args) => plan::run(global, args),
-            Self::Bench(args) => bench::run(global, args),
-        }
+group! {
+    /// Operate a cluster
+    enum Cluster {
+        #[cfg(feature = "server")]
+        Dev(dev::Args) => dev::run,
+        Init(init::Args) => init::run,
+        #[command(subcommand)]
+        Backup(backup::Command) => backup::run,
+        #[cfg(feature = "server")]
+        Server(server::Args) => server::run,
+        #[command(subcommand)]
+        Member(member::Command) => member::run,
+        #[cfg(feature = "server")]
+        Join(join::Args) => join::run,
+        #[command(subcommand)]
+        Certificates(certificates::Command) => certificates::run,
+        #[command(subcommand)]
+        Signer(signer::Command) => signer::run,
+        #[cfg(feature = "server")]
+        Recover(recover::Args) => recover::run,
+        Plan(plan::Args) => plan::run,
+        #[command(subcommand)]
+        Bench(bench::Command) => bench::run,
     }
 }
 
-/// Control access
-#[derive(Debug, Subcommand)]
-pub(super) enum Security {
-    Apply(apply::Args),
-    #[command(subcommand)]
-    Access(access::Command),
-    Login(login::Args),
-    Logout(login::LogoutArgs),
-    #[command(subcommand)]
-    Hardening(hardening::Command),
-}
-
-impl Security {
-    fn run(&self, global: &Global) -> Result<Exit, CliError> {
-        match self {
-            Self::Apply(args) => apply::run(global, args),
-            Self::Access(args) => access::run(global, args),
-            Self::Login(args) => login::run(global, args),
-            Self::Logout(args) => login::logout(global, args),
-            Self::Hardening(args) => hardening::run(global, args),
-        }
+group! {
+    /// Control access
+    enum Security {
+        Apply(apply::Args) => apply::run,
+        #[command(subcommand)]
+        Access(access::Command) => access::run,
+        Login(login::Args) => login::run,
+        Logout(login::LogoutArgs) => login::logout,
+        #[command(subcommand)]
+        Hardening(hardening::Command) => hardening::run,
     }
 }
 
