@@ -9,7 +9,7 @@ use quorate_context::ContextError;
 use quorate_mirror::withdrawal::Destination;
 use quorate_mirror::{Coverage, Mirror, Snapshot, Source, Target, Updated, Verified};
 
-use crate::args::{ArchiveArgs, TrailArgs, parse_since};
+use crate::args::{ArchiveArgs, parse_since};
 use crate::error::{CliError, Exit};
 use crate::output::{json, text};
 use crate::session::Session;
@@ -28,14 +28,11 @@ pub(crate) struct SourceArgs {
     /// 90 days ago
     #[arg(long, value_name = "TIME", value_parser = parse_since)]
     since: Option<Micros>,
-
-    #[command(flatten)]
-    trail: TrailArgs,
 }
 
 impl SourceArgs {
     pub(crate) async fn open(&self, session: &Session) -> Result<Source, CliError> {
-        let trail = self.trail.open(&session.ledger).await?;
+        let trail = session.trail().await?;
         if self.since.is_some() && trail.members_between(self.since, None).count() == trail.members().len() {
             session.output.hint(
                 "--since leaves out nothing: it selects whole ledgers, and none was rotated before that time",

@@ -12,6 +12,7 @@ use quorate_context::identity::identify;
 use quorate_context::{CallOptions, Context};
 use quorate_core::name::LedgerName;
 use quorate_notary::Notary;
+use quorate_trail::Trail;
 
 use crate::args::{ArchiveArgs, Global};
 use crate::error::CliError;
@@ -37,6 +38,7 @@ pub(crate) struct Session {
     pub(crate) output: Output,
     /// Whether proofs are checked.
     pub(crate) verify: bool,
+    single_ledger: bool,
 }
 
 /// Runs a command that talks to the cluster.
@@ -153,6 +155,14 @@ impl Session {
             .with_observer(Reporter::new(self.output))
     }
 
+    /// The trail that starts with the selected ledger, or with `--single-ledger` that ledger alone.
+    pub(crate) async fn trail(&self) -> Result<Trail, CliError> {
+        if self.single_ledger {
+            return Ok(Trail::single(&self.ledger));
+        }
+        Ok(Box::pin(Trail::open(&self.ledger)).await?)
+    }
+
     /// The same client, with another single ledger selected.
     pub(crate) fn for_ledger(&self, name: &str) -> Self {
         let (client, trust) = (self.client.clone(), Arc::clone(&self.trust));
@@ -165,6 +175,7 @@ impl Session {
             is_ledger_chosen: true,
             output: self.output,
             verify: self.verify,
+            single_ledger: true,
         }
     }
 
@@ -207,7 +218,16 @@ impl Session {
         let ledger = client.ledger(&ledger_name);
         let ledger = if global.single_ledger { ledger.single_ledger() } else { ledger };
         let is_ledger_chosen = settings.ledger.is_some();
-        Ok(Self { client, trust, ledger, ledger_name, is_ledger_chosen, output, verify: !global.no_verify })
+        Ok(Self {
+            client,
+            trust,
+            ledger,
+            ledger_name,
+            is_ledger_chosen,
+            output,
+            verify: !global.no_verify,
+            single_ledger: global.single_ledger,
+        })
     }
 
     /// How this session reads: now, or as of a log index.

@@ -15,7 +15,6 @@ mod position;
 mod precedence;
 mod sigstore;
 mod time_range;
-mod trail;
 mod variables;
 mod write;
 
@@ -34,6 +33,5 @@ pub(crate) use position::{AtArgs, Position};
 pub(crate) use quorate_context::{DurationError, parse_duration, parse_nonzero_duration};
 pub(crate) use sigstore::{LogArgs, SignerArgs, in_file, read_file};
 pub(crate) use time_range::{TimeRangeArgs, parse_at, parse_since, parse_until};
-pub(crate) use trail::TrailArgs;
 pub(crate) use variables::without_empty_variables;
 pub(crate) use write::{WaitFor, WriteArgs};

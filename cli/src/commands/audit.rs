@@ -18,7 +18,7 @@ use quorate_context::policy_files;
 use quorate_core::name::{ClusterOrigin, LedgerName};
 use serde::Serialize;
 
-use crate::args::{ArchiveArgs, Global, TrailArgs, parse_nonzero_duration};
+use crate::args::{ArchiveArgs, Global, parse_nonzero_duration};
 use crate::error::{CliError, Exit};
 use crate::evidence;
 use crate::output::{Output, Table};
@@ -121,9 +121,6 @@ pub(crate) struct Args {
     cache: u32,
 
     #[command(flatten)]
-    trail: TrailArgs,
-
-    #[command(flatten)]
     archive: ArchiveArgs,
 }
 
@@ -155,7 +152,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
 
 async fn audit(global: &Global, session: &Session, args: &Args) -> Result<Exit, CliError> {
     let mut stop = StopSignal::listen()?;
-    let trail = (!args.all_ledgers && !args.trail.single_ledger).then(|| global.ledger_name()).transpose()?;
+    let trail = (!args.all_ledgers && !global.single_ledger).then(|| global.ledger_name()).transpose()?;
     let mut lookup = Ok(());
     let mut ledgers = match &trail {
         // A lying node can make this fail, and only the audit of the first ledger would then gather the evidence against it.

@@ -8,7 +8,7 @@ use quorate_admin::retention::{ArchiveAccess, Scope, Selection, Target, plan_tra
 use quorate_client::{Revision, Transaction};
 
 use self::apply::Erasure;
-use crate::args::{Global, KeyAs, TrailArgs, WriteArgs};
+use crate::args::{Global, KeyAs, WriteArgs};
 use crate::confirm::confirm;
 use crate::error::{CliError, Exit};
 use crate::output::text;
@@ -63,9 +63,6 @@ pub(crate) struct Args {
     write: WriteArgs,
 
     #[command(flatten)]
-    trail: TrailArgs,
-
-    #[command(flatten)]
     bulk: bulk::Args,
 
     #[command(flatten)]
@@ -75,13 +72,7 @@ pub(crate) struct Args {
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let access = args.archives.read()?;
     let (Some(given), Some(revision)) = (&args.key, args.revision) else {
-        return bulk::run(
-            global,
-            &args.bulk,
-            args.key_as,
-            args.i_understand.as_deref(),
-            (args.trail, &access),
-        );
+        return bulk::run(global, &args.bulk, args.key_as, args.i_understand.as_deref(), &access);
     };
     args.write.check()?;
     let (key, shown) = (args.key_as.encoding.decode(given)?, text::shell_word(given));
@@ -91,14 +82,14 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     confirm(args.i_understand.as_deref(), given, &warning, &consequence)?;
     let target = Target { key: key.into(), revision: Revision::new(revision) };
     with_archives(global, access.archives(), async |session| {
-        let scope = Scope::open(&session.ledger, args.trail.single_ledger).await?;
+        let scope = Scope::open(&session.ledger, global.single_ledger).await?;
         let result = Box::pin(erase_one(session, &scope, args, &target, &access)).await;
         if !result.as_ref().is_err_and(|error| ["ledger_frozen", "ledger_dropped"].contains(&error.reason()))
         {
             return result;
         }
         // The ledger may have been rotated in the meantime.
-        let later = Scope::open(&session.ledger, args.trail.single_ledger).await?;
+        let later = Scope::open(&session.ledger, global.single_ledger).await?;
         if later.trail().members().len() == scope.trail().members().len() {
             return result;
         }

@@ -8,7 +8,7 @@ use quorate_client::{EventStream, LogIndex};
 use quorate_events::{Event, Reader, Start};
 use serde::Serialize;
 
-use crate::args::{ArchiveArgs, Global, Position, TrailArgs};
+use crate::args::{ArchiveArgs, Global, Position};
 use crate::error::{CliError, Exit};
 use crate::output::json::Bytes;
 use crate::output::{text, time};
@@ -49,9 +49,6 @@ pub(crate) struct Args {
     /// Print only the values, each followed by a newline; erased events are left out
     #[arg(long)]
     raw: bool,
-
-    #[command(flatten)]
-    trail: TrailArgs,
 
     #[command(flatten)]
     archive: ArchiveArgs,
@@ -105,7 +102,7 @@ async fn read(global: &Global, session: &Session, args: &Args) -> Result<Exit, C
         (None, Position::Index(index)) => Start::At(index),
         (None, Position::Time(time)) => Start::Since(time),
     };
-    let trail = args.trail.open(&session.ledger).await?;
+    let trail = session.trail().await?;
     let erased = erased_in_archive(global, session, &args.archive)?;
     let mut reader = Reader::open(trail, &args.stream, start, args.follow).await?.with_erased(erased);
     let limit = args.limit.map_or(usize::MAX, usize::from);

@@ -7,7 +7,7 @@ use quorate_base::files::{Draft, Readers};
 use quorate_client::EventStream;
 use quorate_range::{End, Format, Streams, Summary};
 
-use crate::args::{ArchiveArgs, Global, RowFormat, TimeRangeArgs, TrailArgs};
+use crate::args::{ArchiveArgs, Global, RowFormat, TimeRangeArgs};
 use crate::error::{CliError, Exit};
 use crate::membership;
 use crate::output::{range, text};
@@ -48,9 +48,6 @@ pub(crate) struct Args {
     overwrite: bool,
 
     #[command(flatten)]
-    trail: TrailArgs,
-
-    #[command(flatten)]
     archive: ArchiveArgs,
 }
 
@@ -84,7 +81,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let _cleanup =
         on_termination(move || temporary.iter().for_each(|path| drop(std::fs::remove_file(path))))?;
     reading(global, &args.archive, async |session| {
-        let trail = args.trail.open(&session.ledger).await?;
+        let trail = session.trail().await?;
         let mut stop = StopSignal::listen()?;
         let bar = session.output.progress_bar("exporting", 0);
         let progress = |done, total| {

@@ -56,9 +56,6 @@ The name of a rotated trail gives the policy of the whole trail.
         #[arg(long)]
         trail: bool,
 
-        #[arg(from_global)]
-        single_ledger: bool,
-
         #[command(flatten)]
         if_not_exists: IfNotExists,
     },
@@ -122,9 +119,9 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> 
         Command::Export { out: None, if_not_exists, .. } if if_not_exists.is_set() => {
             Err(CliError::usage("--if-not-exists needs a file to check", "add --out FILE"))
         }
-        Command::Export { out, follow, accept_weaker, trail, single_ledger, if_not_exists } => {
+        Command::Export { out, follow, accept_weaker, trail, if_not_exists } => {
             // A client needs `_system` to follow a trail's rotations.
-            let may_be_trail = has_cluster && !single_ledger && names::check(ledger).is_ok();
+            let may_be_trail = has_cluster && !global.single_ledger && names::check(ledger).is_ok();
             let follow = *follow || if_not_exists.is_set();
             let export = |policy| export(global, policy, out.as_deref(), *if_not_exists);
             let existing = of_ledger(&policy, ledger).ok().filter(|_| !follow && !trail);

@@ -11,7 +11,7 @@ use quorate_client::Micros;
 use quorate_client::files::write_atomically;
 
 use super::apply::Erasure;
-use crate::args::{Global, KeyAs, TrailArgs, parse_since};
+use crate::args::{Global, KeyAs, parse_since};
 use crate::confirm::ask_terminal;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, text};
@@ -84,7 +84,7 @@ pub(super) fn run(
     args: &Args,
     key_as: KeyAs,
     given: Option<&str>,
-    (trail, access): (TrailArgs, &ArchiveAccess),
+    access: &ArchiveAccess,
 ) -> Result<Exit, CliError> {
     if given.is_some() && args.max.is_none() && !args.dry_run {
         return Err(CliError::usage(
@@ -95,7 +95,7 @@ pub(super) fn run(
     let selection = selection(args, key_as)?;
     let rows = args.from.as_deref().map(|path| read_list(path, args, key_as, global.output())).transpose()?;
     with_archives(global, access.archives(), async |session| {
-        let scope = Scope::open(&session.ledger, trail.single_ledger).await?;
+        let scope = Scope::open(&session.ledger, global.single_ledger).await?;
         let spinner = session.output.spinner().with_message("reading the log");
         let plan = Box::pin(retention::plan_trail(&scope, &selection, rows.as_ref())).await;
         spinner.finish_and_clear();

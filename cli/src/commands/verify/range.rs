@@ -35,9 +35,6 @@ pub(super) struct Args {
     /// Require a range that is limited to exactly these streams; can be repeated. Without it, the range must have all keys
     #[arg(long = "stream", value_name = "NAME", value_parser = EventStream::new, requires = "range")]
     streams: Vec<EventStream>,
-
-    #[arg(from_global)]
-    single_ledger: bool,
 }
 
 impl Args {
@@ -56,7 +53,7 @@ pub(super) fn run(
 ) -> Result<Exit, CliError> {
     let scope = Scope {
         ledger: global.ledger.is_some().then(|| global.ledger_name()).transpose()?,
-        single_ledger: args.single_ledger,
+        single_ledger: global.single_ledger,
         streams: streams(&args.streams)?,
     };
     let summary = verify(rows, proof, found, &scope)?;
