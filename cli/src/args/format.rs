@@ -14,12 +14,6 @@ pub(crate) enum OutputFormat {
     Jsonl,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum RowFormat {
-    Csv,
-    Jsonl,
-}
-
 impl OutputFormat {
     /// The format of everything but rows.
     pub(crate) const fn documents(self) -> Format {
@@ -27,14 +21,6 @@ impl OutputFormat {
             Self::Table | Self::Csv | Self::Jsonl => Format::Table,
             Self::Json => Format::Json,
             Self::Yaml => Format::Yaml,
-        }
-    }
-
-    pub(crate) const fn rows(self) -> Option<RowFormat> {
-        match self {
-            Self::Table | Self::Json | Self::Yaml => None,
-            Self::Csv => Some(RowFormat::Csv),
-            Self::Jsonl => Some(RowFormat::Jsonl),
         }
     }
 
@@ -50,10 +36,10 @@ impl OutputFormat {
 
     /// The names of the formats that a command supports. `path` is its name, with those of the commands above it.
     pub(crate) fn supported_by(path: &str) -> Vec<&'static str> {
-        let is_supported = |format: &&Self| match format.rows() {
-            None => true,
-            Some(RowFormat::Csv) => matches!(path, "export" | "impact" | "sql"),
-            Some(RowFormat::Jsonl) => matches!(path, "export" | "sql"),
+        let is_supported = |format: &&Self| match format {
+            Self::Table | Self::Json | Self::Yaml => true,
+            Self::Csv => matches!(path, "export" | "impact" | "sql"),
+            Self::Jsonl => matches!(path, "export" | "sql"),
         };
         Self::value_variants().iter().filter(is_supported).map(|format| format.name()).collect()
     }

@@ -24,7 +24,7 @@ pub(crate) use artifacts::{ArtifactArgs, RecordArgs, hash_named, parse_attribute
 pub(crate) use choice::one_of;
 pub(crate) use embedded_policy::EmbeddedPolicyArgs;
 pub(crate) use encryption::{ConversionArgs, IdentityArgs, RecipientArgs};
-pub(crate) use format::{OutputFormat, RowFormat};
+pub(crate) use format::OutputFormat;
 pub(crate) use global::Global;
 pub(crate) use if_not_exists::IfNotExists;
 pub(crate) use key::{KeyArgs, KeyAs};

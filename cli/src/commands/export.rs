@@ -7,7 +7,7 @@ use quorate_base::files::{Draft, Readers};
 use quorate_client::EventStream;
 use quorate_range::{End, Format, Streams, Summary};
 
-use crate::args::{ArchiveArgs, Global, RowFormat, TimeRangeArgs};
+use crate::args::{ArchiveArgs, Global, OutputFormat, TimeRangeArgs};
 use crate::error::{CliError, Exit};
 use crate::membership;
 use crate::output::{range, text};
@@ -54,10 +54,11 @@ pub(crate) struct Args {
 impl Args {
     fn format(&self, global: &Global) -> Format {
         let extension = self.out.extension().unwrap_or_default().to_ascii_lowercase();
-        match global.output.rows() {
-            Some(RowFormat::Jsonl) => Format::JsonLines,
-            None if ["jsonl", "ndjson", "json"].iter().any(|json| extension == *json) => Format::JsonLines,
-            Some(RowFormat::Csv) | None => Format::Csv,
+        match global.output {
+            OutputFormat::Csv => Format::Csv,
+            OutputFormat::Jsonl => Format::JsonLines,
+            _ if ["jsonl", "ndjson", "json"].iter().any(|json| extension == *json) => Format::JsonLines,
+            _ => Format::Csv,
         }
     }
 }

@@ -3,7 +3,7 @@
 use quorate_mirror::{Cell, ImpactReport, Snapshot, Subject};
 
 use super::sql::csv_line;
-use crate::args::{Global, RowFormat};
+use crate::args::{Global, OutputFormat};
 use crate::copy::LocalCopy;
 use crate::error::{CliError, Exit};
 use crate::output::impact::{coverage, table, warn};
@@ -71,7 +71,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let named = args.name.iter().map(|name| parse_package(name));
     let subjects = args.subjects.iter().map(parse).chain(named).collect::<Result<Vec<_>, _>>()?;
     let gateway = args.gateway.client(global.timeout)?;
-    let is_csv = global.output.rows() == Some(RowFormat::Csv);
+    let is_csv = global.output == OutputFormat::Csv;
     online(global, async |session| {
         let mut snapshot = args.copy.artifacts(session).await?;
         let impact = snapshot.impact(&subjects).await?;

@@ -7,7 +7,7 @@ use std::io::Read as _;
 use quorate_mirror::{Cell, Error, Mirror, Source, Target, Verified};
 
 pub(super) use self::results::csv_line;
-use crate::args::{ArchiveArgs, Global};
+use crate::args::{ArchiveArgs, Global, OutputFormat};
 use crate::copy::{self, LocalCopy, SourceArgs};
 use crate::error::{CliError, Exit};
 use crate::output::text;
@@ -63,8 +63,7 @@ pub(crate) struct Args {
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let statement = args.statement.as_deref().map(read_statement).transpose()?;
-    let format = global.output.rows();
-    if format.is_some() && statement.is_none() {
+    if matches!(global.output, OutputFormat::Csv | OutputFormat::Jsonl) && statement.is_none() {
         return Err(CliError::usage(
             format!("--output {} prints the rows of a query, but no query was given", global.output.name()),
             "give a query, or use another output format",
@@ -94,7 +93,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         let not_json = snapshot.events_not_json().await?;
         let updated = &snapshot.updated;
         let count = snapshot.query(statement, &parameters, |columns, rows| {
-            results::print(session, format, updated, not_json, &columns, rows)
+            results::print(session, global.output, updated, not_json, &columns, rows)
         })??;
         if !args.verify {
             copy::warn_of_late_start(session, &updated.coverage);

@@ -6,7 +6,7 @@ use quorate_mirror::{Cell, Coverage, Error, Updated};
 use quorate_range::spreadsheet;
 use serde::ser::{Serialize, Serializer};
 
-use crate::args::RowFormat;
+use crate::args::OutputFormat;
 use crate::error::CliError;
 use crate::output::{json, text};
 use crate::session::Session;
@@ -50,14 +50,14 @@ impl Serialize for Object<'_> {
 /// Returns the number of rows.
 pub(super) fn print(
     session: &Session,
-    format: Option<RowFormat>,
+    format: OutputFormat,
     updated: &Updated,
     events_not_json: u64,
     columns: &[String],
     rows: &mut dyn Iterator<Item = Result<Vec<Cell>, Error>>,
 ) -> Result<usize, CliError> {
     let columns = &distinct(columns);
-    if format.is_none() && session.output.is_document() {
+    if session.output.is_document() {
         let rows: Vec<_> =
             rows.map(|cells| cells.map(|cells| Object { columns, cells })).collect::<Result<_, _>>()?;
         let document = Document {
@@ -72,7 +72,7 @@ pub(super) fn print(
         return Ok(document.rows.len());
     }
     let mut header =
-        (format != Some(RowFormat::Jsonl)).then(|| columns.iter().cloned().map(Cell::Text).collect());
+        (format != OutputFormat::Jsonl).then(|| columns.iter().cloned().map(Cell::Text).collect());
     let (mut count, mut widths) = (0, vec![0; columns.len()]);
     loop {
         let block = (&mut *rows).take(BLOCK).collect::<Result<Vec<_>, _>>()?;
@@ -80,11 +80,11 @@ pub(super) fn print(
         count += block.len();
         let block = header.take().into_iter().chain(block);
         let lines: String = match format {
-            Some(RowFormat::Csv) => block.map(|cells| csv_line(&cells)).collect(),
-            Some(RowFormat::Jsonl) => {
+            OutputFormat::Csv => block.map(|cells| csv_line(&cells)).collect(),
+            OutputFormat::Jsonl => {
                 block.map(|cells| json_line(&Object { columns, cells })).collect::<Result<_, _>>()?
             }
-            None => table(block, &mut widths),
+            _ => table(block, &mut widths),
         };
         session.output.text(&lines)?;
         if is_last {
