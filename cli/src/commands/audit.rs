@@ -16,12 +16,11 @@ use quorate_audit::{
 use quorate_client::files::{create_directory, write_atomically};
 use quorate_context::policy_files;
 use quorate_core::name::{ClusterOrigin, LedgerName};
-use serde::Serialize;
 
 use crate::args::{ArchiveArgs, Global, parse_nonzero_duration};
 use crate::error::{CliError, Exit};
 use crate::evidence;
-use crate::output::{Output, Table};
+use crate::output::{Output, Table, json};
 use crate::process::StopSignal;
 use crate::session::{Session, online, reading};
 
@@ -130,12 +129,6 @@ enum Command {
     Key(key::Args),
 }
 
-/// The document `audit`, at the end of `audit --once`.
-#[derive(Debug, Serialize)]
-struct Document {
-    ledgers: Vec<AuditedLedger>,
-}
-
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     match &args.command {
         Some(Command::Key(args)) => key::run(global, args),
@@ -215,10 +208,9 @@ async fn audit(global: &Global, session: &Session, args: &Args) -> Result<Exit, 
         () = serving => return Err(CliError::other("the HTTP server has stopped")),
         done = service.run(report) => done.map_err(|error| stopped(global, error))?,
     };
-    let document = Document { ledgers: done };
-    session.output.result("audit", &document, table)?;
+    session.output.result("audit", &json::field("ledgers", &done), |_| table(&done))?;
     lookup?;
-    require_complete(args, &document.ledgers)
+    require_complete(args, &done)
 }
 
 fn require_complete(args: &Args, done: &[AuditedLedger]) -> Result<Exit, CliError> {
@@ -278,9 +270,9 @@ fn stopped(global: &Global, error: ServiceError) -> CliError {
     }
 }
 
-fn table(document: &Document) -> String {
+fn table(ledgers: &[AuditedLedger]) -> String {
     let mut table = Table::new(["LEDGER", "SIZE", "LOG ROOT", "SIGNATURES VERIFIED"]);
-    for audited in &document.ledgers {
+    for audited in ledgers {
         table.row([
             audited.name.as_str(),
             &audited.followed.size.to_string(),

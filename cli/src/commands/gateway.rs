@@ -8,12 +8,12 @@ use std::time::Duration;
 use quorate_gateway::{AdmissionConfig, Config, Gateway, Limits, LogConfig, TlsFiles};
 use quorate_net::tls::files::read_secret;
 use quorate_sigstore::SecretKey;
-use serde::Serialize;
 
 use super::console::require_built;
 use crate::args::{AdmissionArgs, Global, LogArgs, parse_duration, parse_nonzero_duration};
 use crate::error::{CliError, Exit};
 use crate::gate::{check_settings, results_directory};
+use crate::output::json;
 use crate::process::{StopSignal, block_on, raise_open_file_limit};
 use crate::renewal::stay_logged_in;
 use crate::session::trusting_builder;
@@ -96,12 +96,6 @@ pub(crate) struct Args {
     idempotency_minutes: u64,
 }
 
-/// The document `gateway`.
-#[derive(Debug, Serialize)]
-struct Document {
-    url: String,
-}
-
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let (settings, output) = (global.settings()?, global.output());
     if args.tls_cert.is_none() && !args.insecure_http && !args.listen.ip().to_canonical().is_loopback() {
@@ -140,8 +134,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         let (client, _) = trusting_builder(global, &settings)?;
         stay_logged_in(global, &client).await?;
         let gateway = Gateway::bind(client, config, move |message| output.warn(message)).await?;
-        output
-            .result("gateway", &Document { url: gateway.url() }, |it| format!("listening on {}\n", it.url))?;
+        let url = gateway.url();
+        output.result("gateway", &json::field("url", &url), |_| format!("listening on {url}\n"))?;
         gateway.serve(async { output.hint(&format!("stopping: {}", stop.received().await)) }).await;
         Ok(Exit::Done)
     })

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use crate::args::Global;
 use crate::error::{CliError, Exit};
-use crate::output::Table;
+use crate::output::{Table, json};
 
 /// List the metrics that nodes, auditors, gateways and backups of this release export
 #[derive(Debug, clap::Args)]
@@ -15,12 +15,6 @@ This command does not contact a cluster. Each node serves the metric values in P
   quorate metrics
   quorate metrics -o json")]
 pub(crate) struct Args {}
-
-/// The document `metrics`.
-#[derive(Debug, Serialize)]
-struct Document {
-    metrics: Vec<Metric>,
-}
 
 #[derive(Debug, Serialize)]
 struct Metric {
@@ -36,9 +30,9 @@ pub(crate) fn run(global: &Global, _: &Args) -> Result<Exit, CliError> {
         .chain(quorate_gateway::METRICS);
     let mut metrics: Vec<Metric> = all.map(|[name, r#type, help]| Metric { name, r#type, help }).collect();
     metrics.sort_by_key(|metric| metric.name);
-    global.output().result("metrics", &Document { metrics }, |document| {
+    global.output().result("metrics", &json::field("metrics", &metrics), |_| {
         let mut table = Table::new(["NAME", "TYPE", "MEANING"]);
-        for metric in &document.metrics {
+        for metric in &metrics {
             table.row([metric.name, metric.r#type, metric.help]);
         }
         table.to_string()

@@ -5,11 +5,10 @@ use std::path::{Path, PathBuf};
 use quorate_config::provision::read_seed;
 use quorate_pkcs11::{Event, ServeError, Token, TokenConfig, TokenError};
 use quorate_runtime::abort;
-use serde::Serialize;
 
 use crate::args::{Global, IfNotExists};
 use crate::error::{CliError, Exit};
-use crate::output::Output;
+use crate::output::{Output, json};
 use crate::process::{StopSignal, block_on};
 
 /// Keep a node's cosigner key in a PKCS#11 token
@@ -82,12 +81,6 @@ impl TokenArgs {
     }
 }
 
-/// The document `signer_key`.
-#[derive(Debug, Serialize)]
-struct Document {
-    public_key: String,
-}
-
 pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> {
     abort::forbid_core_dumps();
     let output = global.output();
@@ -115,8 +108,8 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> 
             (Token::open(&token.config())?.import(&seed)?, Some(next))
         }
     };
-    let document = Document { public_key: key.public.to_string() };
-    output.result("signer_key", &document, |document| format!("{}\n", document.public_key))?;
+    let public = key.public.to_string();
+    output.result("signer_key", &json::field("public_key", &public), |_| format!("{public}\n"))?;
     if let Some(next) = next {
         output.hint(next);
     }

@@ -87,6 +87,11 @@ pub(super) fn remark_line(warning: bool, message: &str) -> String {
         .map_or_else(|_| message.to_owned(), |text| text.trim_end().to_owned())
 }
 
+/// A document with a single field.
+pub(crate) fn field<T: Serialize>(name: &'static str, value: T) -> impl Serialize {
+    BTreeMap::from([(name, value)])
+}
+
 /// A report behind one more field, which names its subject as the user gave it.
 #[derive(Serialize)]
 pub(crate) struct About<T> {

@@ -13,14 +13,8 @@ use serde::Serialize;
 use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::output::range::{proof_beside, refused};
-use crate::output::{Table, text};
+use crate::output::{Table, json, text};
 use crate::session::{Session, online};
-
-/// The document `membership`.
-#[derive(Debug, Serialize)]
-struct Document {
-    files: Vec<Saved>,
-}
 
 #[derive(Debug, Serialize)]
 struct Saved {
@@ -33,7 +27,7 @@ pub(super) fn run(global: &Global, paths: &[PathBuf]) -> Result<Exit, CliError> 
     let directories = proofs_by_directory(paths)?;
     online(global, async |session| {
         let changes = session.client.membership_file().await?;
-        let mut document = Document { files: Vec::new() };
+        let mut files = Vec::new();
         let mut exit = Exit::Done;
         for (directory, proofs) in &directories {
             let mut file = changes.clone();
@@ -51,13 +45,13 @@ pub(super) fn run(global: &Global, paths: &[PathBuf]) -> Result<Exit, CliError> 
                 session.output.warn(&format!("{} has no anchor: {}", proof.display(), error.full_message()));
             }
             let (path, file) = membership::save(session.client.cluster(), directory, &file)?;
-            document.files.push(Saved {
+            files.push(Saved {
                 file: path.display().to_string(),
                 epochs: file.epochs().len().to_string(),
                 anchors: file.anchors().len().to_string(),
             });
         }
-        session.output.result("membership", &document, table)?;
+        session.output.result("membership", &json::field("files", &files), |_| table(&files))?;
         Ok(exit)
     })
 }
@@ -120,9 +114,9 @@ fn checkpoints_in(proof: &Path) -> Result<Vec<SignedNote>, CliError> {
     Ok(vec![receipt.note().clone()])
 }
 
-fn table(document: &Document) -> String {
+fn table(files: &[Saved]) -> String {
     let mut table = Table::new(["FILE", "EPOCHS", "ANCHORS"]);
-    for saved in &document.files {
+    for saved in files {
         table.row([&text::line(&saved.file), &saved.epochs, &saved.anchors]);
     }
     table.to_string()

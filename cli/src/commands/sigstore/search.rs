@@ -4,12 +4,11 @@ use std::path::PathBuf;
 
 use quorate_client::files::read_text;
 use quorate_sigstore::{Log, LoggedEntry, Search};
-use serde::Serialize;
 use serde_json::json;
 
 use crate::args::{SignerArgs, TimeRangeArgs, in_file};
 use crate::error::{CliError, Exit};
-use crate::output::{Output, sigstore, text};
+use crate::output::{Output, json, sigstore, text};
 
 /// List all entries for a digest, or all entries by a key or identity
 #[derive(Debug, clap::Args)]
@@ -36,12 +35,6 @@ pub(super) struct CheckArgs {
     file: PathBuf,
 }
 
-/// The document `sigstore_entries`.
-#[derive(Debug, Serialize)]
-struct Document<'a> {
-    entries: &'a [LoggedEntry],
-}
-
 pub(super) async fn run(log: &Log, args: &Args, output: Output) -> Result<Exit, CliError> {
     let times = args.times.range()?;
     let entries = match &args.artifact {
@@ -60,7 +53,7 @@ pub(super) async fn run(log: &Log, args: &Args, output: Output) -> Result<Exit, 
             }
         },
     };
-    output.result("sigstore_entries", &Document { entries: &entries }, |_| describe_entries(&entries))?;
+    output.result("sigstore_entries", &json::field("entries", &entries), |_| describe_entries(&entries))?;
     Ok(if entries.is_empty() { Exit::NotFound } else { Exit::Done })
 }
 
