@@ -195,7 +195,7 @@ pub(crate) fn in_ledgers(coverage: &Coverage) -> String {
 }
 
 pub(crate) fn describe(verified: &Verified) -> String {
-    let operations = text::count(usize::try_from(verified.operations).unwrap_or(usize::MAX), "operation");
+    let operations = text::count(verified.operations, "operation");
     let (size, certified) = (verified.size, text::certified_by(&verified.checkpoint));
     let newest = verified.coverage.ledgers.last().map_or("", String::as_str);
     let subject = match verified.checkpoint.checkpoint().origin.ends_with(&format!("/{newest}")) {

@@ -176,7 +176,7 @@ impl CliError {
         if matches!(self, Self::Partly { .. }) {
             return Self::AfterChanges(Box::new(self));
         }
-        let count = text::count(usize::try_from(changes.count).unwrap_or(usize::MAX), "change");
+        let count = text::count(changes.count, "change");
         let mut done = format!("the cluster has already applied {count} of this command");
         let mut next = "check what is done before you repeat the command".to_owned();
         if let Some((ledger, index)) = &changes.last_commit {

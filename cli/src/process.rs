@@ -31,9 +31,12 @@ pub(crate) fn raise_open_file_limit() -> rustix::io::Result<()> {
     }
 }
 
-pub(crate) fn fill_random(bytes: &mut [u8]) -> Result<(), CliError> {
-    getrandom::fill(bytes)
-        .map_err(|error| CliError::other(format!("the operating system gives no random bytes: {error}")))
+/// The idempotency key that was given, or a random one.
+pub(crate) fn key_or_random(given: Option<&str>) -> Result<String, CliError> {
+    let mut bytes = [0; 16];
+    getrandom::fill(&mut bytes)
+        .map_err(|error| CliError::other(format!("the operating system gives no random bytes: {error}")))?;
+    Ok(given.map_or_else(|| hex::encode(bytes), str::to_owned))
 }
 
 /// Runs `work` to its end on several threads. Blocking work that is still running then is abandoned after two seconds: it

@@ -11,7 +11,7 @@ use crate::error::{CliError, Exit};
 use crate::membership;
 use crate::output::json::{Bytes, Checkpoint};
 use crate::output::text;
-use crate::process::fill_random;
+use crate::process::key_or_random;
 use crate::session::Session;
 
 /// When a write is answered.
@@ -137,14 +137,7 @@ impl WriteArgs {
         transaction: Transaction,
         done: &str,
     ) -> Result<Exit, CliError> {
-        let name = match &self.idempotency_key {
-            Some(name) => name.clone(),
-            None => {
-                let mut bytes = [0; 16];
-                fill_random(&mut bytes)?;
-                hex::encode(bytes)
-            }
-        };
+        let name = key_or_random(self.idempotency_key.as_deref())?;
         let mut transaction = transaction.idempotency_key(name.as_bytes()).wait(self.wait.into());
         let unmodified_after = match self.condition.if_unmodified_after {
             Some(position) => Some(position.last_index(&session.ledger).await?),

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use crate::args::{Global, parse_duration};
 use crate::error::{CliError, Exit};
 use crate::output::text;
-use crate::process::{StopSignal, fill_random};
+use crate::process::{StopSignal, key_or_random};
 use crate::session::{Session, online};
 
 /// Append events from arguments, a pipe or a log file
@@ -183,9 +183,7 @@ async fn append_arguments(
     args: &Args,
     put: PutOptions,
 ) -> Result<(Summary, bool), CliError> {
-    let mut random = [0; 16];
-    fill_random(&mut random)?;
-    let name = args.idempotency_key.clone().unwrap_or_else(|| hex::encode(random));
+    let name = key_or_random(args.idempotency_key.as_deref())?;
     let events: Vec<_> = args.events.iter().map(|event| Bytes::copy_from_slice(event.as_bytes())).collect();
     let options = AppendOptions {
         put,

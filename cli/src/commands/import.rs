@@ -110,7 +110,7 @@ fn printer(output: Output) -> impl Fn(Event<'_>) + Send + Sync {
         let mut bar = bar.lock().unwrap_or_else(PoisonError::into_inner);
         match event {
             Event::Started { stage, total } => {
-                *bar = output.progress_bar(stage, usize::try_from(total).unwrap_or(usize::MAX));
+                *bar = output.progress_bar(stage, total);
             }
             Event::Reached(position) => bar.set_position(position),
             Event::Finished => bar.finish_and_clear(),

@@ -126,7 +126,7 @@ async fn work(session: &Session, args: &Args, target: &Target) -> Result<Exit, C
 fn show(session: &Session, updated: &Updated) -> Result<(), CliError> {
     copy::warn_of_erased(session, updated);
     session.output.event("mirror", &json::about("ledger", &session.ledger_name, updated), |_| {
-        let added = text::count(usize::try_from(updated.operations).unwrap_or(usize::MAX), "operation");
+        let added = text::count(updated.operations, "operation");
         let (origin, certified) =
             (&updated.checkpoint.checkpoint().origin, text::certified_by(&updated.checkpoint));
         match &updated.coverage.ledgers[..] {

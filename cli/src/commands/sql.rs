@@ -117,7 +117,7 @@ fn report_not_json(session: &Session, statement: &str, count: u64) {
     let message = format!(
         "{} could not be parsed as JSON, and no condition on a JSON field matches such an event; to list them, select from events \
          WHERE json IS NULL AND erased_at IS NULL",
-        text::count(usize::try_from(count).unwrap_or(usize::MAX), "event")
+        text::count(count, "event")
     );
     // Plain text is normal in a log, and a query that reads no JSON misses nothing.
     match statement.to_ascii_lowercase().contains("json") {

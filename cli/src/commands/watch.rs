@@ -105,7 +105,7 @@ async fn follow(session: &Session, args: &Args) -> Result<Exit, CliError> {
             None => break,
         }
     }
-    let count = text::count(usize::try_from(shown).unwrap_or(usize::MAX), "transaction");
+    let count = text::count(shown, "transaction");
     session.output.hint(&format!("{count}; to continue: --since {position}"));
     Ok(Exit::Done)
 }

@@ -61,7 +61,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             checkpoint: json::Checkpoint::of(checkpoint),
         };
         session.output.result("where_used", &document, |_| table(&uses.found))?;
-        let searched = text::count(usize::try_from(uses.searched).unwrap_or(usize::MAX), "SBOM");
+        let searched = text::count(uses.searched, "SBOM");
         let found = text::count(uses.found.len(), "result");
         session.output.hint(&format!("{found} in {searched}, {}", session.output.proof(Some(checkpoint))));
         Ok(match (uses.found.is_empty(), uses.unreadable.is_empty()) {

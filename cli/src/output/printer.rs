@@ -69,11 +69,11 @@ impl Output {
     }
 
     /// A progress bar on stderr; hidden if nobody would see it.
-    pub(crate) fn progress_bar(&self, what: &'static str, total: usize) -> ProgressBar {
+    pub(crate) fn progress_bar(&self, what: &'static str, total: impl TryInto<u64>) -> ProgressBar {
         if !self.shows_progress() {
             return ProgressBar::hidden();
         }
-        let bar = ProgressBar::new(u64::try_from(total).unwrap_or(u64::MAX)).with_message(what);
+        let bar = ProgressBar::new(total.try_into().unwrap_or(u64::MAX)).with_message(what);
         let style = ProgressStyle::with_template("{msg:11} {wide_bar} {human_pos} of {human_len}  {elapsed}");
         if let Ok(style) = style {
             bar.set_style(style);

@@ -47,7 +47,7 @@ pub(crate) fn show(
 }
 
 fn table(summary: &Summary) -> String {
-    let count = |number, thing| text::count(usize::try_from(number).unwrap_or(usize::MAX), thing);
+    let count = |number, thing| text::count(number, thing);
     let until = time::rfc3339(summary.complete_until);
     let until = match (summary.end, summary.whole_trail()) {
         (End::Leaf, _) => format!("{until} (exclusive)"),

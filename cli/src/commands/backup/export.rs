@@ -65,7 +65,7 @@ pub(super) fn export(global: &Global, args: &ExportArgs) -> Result<Exit, CliErro
     let extend = |policy: &_| archive.policy_over(policy);
     let (policy, _) = args.embedded.choose(global, &archive.manifest().policy, extend)?;
     let total = archive.manifest().leaves();
-    let bar = global.output().progress_bar("exporting", usize::try_from(total).unwrap_or(usize::MAX));
+    let bar = global.output().progress_bar("exporting", total);
     for gap in archive.verify_contents(&policy, |_| {})?.gaps() {
         global.output().warn(&format!("the backup is incomplete: {gap}"));
     }

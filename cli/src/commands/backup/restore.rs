@@ -88,8 +88,7 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let (policy, origin) = args.embedded.choose(global, &archive.manifest().policy, extend)?;
     let name = args.name.clone().unwrap_or_else(|| archive.manifest().cluster.name().to_owned());
     let leaves = archive.manifest().ledgers.iter().map(|ledger| ledger.checkpoint().size.get());
-    let total = usize::try_from(leaves.sum::<u64>()).unwrap_or(usize::MAX);
-    let bar = global.output().progress_bar("restoring", total);
+    let bar = global.output().progress_bar("restoring", leaves.sum::<u64>());
     let plan = args.nodes.plan(name)?;
     let _cleanup = discard_on_signal(&args.out)?;
     let restored = restore(&archive, &policy, &plan, &args.out, clock::now(), |done| bar.inc(done));

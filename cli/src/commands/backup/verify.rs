@@ -35,8 +35,7 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let extend = |policy: &_| archive.policy_over(policy);
     let (policy, origin) = args.embedded.choose(global, &archive.manifest().policy, extend)?;
     let output = global.output();
-    let bar =
-        output.progress_bar("verifying", usize::try_from(archive.manifest().leaves()).unwrap_or(usize::MAX));
+    let bar = output.progress_bar("verifying", archive.manifest().leaves());
     let verified = archive.verify(&policy, |done| bar.inc(done));
     bar.finish_and_clear();
     let verified = verified.map_err(|error| match error {

@@ -5,8 +5,9 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressStyle};
 use quorate_bench::Progress;
 
-use super::report::{grouped, millis};
+use super::report::millis;
 use crate::output::Output;
+use crate::output::text::thousands;
 
 /// Shows the line on stderr if that is a terminal. The line is cleared when the function is dropped.
 pub(super) fn printer(output: Output, warm_up: Duration) -> impl FnMut(Progress) {
@@ -20,7 +21,7 @@ pub(super) fn printer(output: Output, warm_up: Duration) -> impl FnMut(Progress)
 fn line(progress: Progress, warm_up: Duration) -> String {
     let Progress { elapsed, operations_per_second, p99_us, errors } = progress;
     let phase = if elapsed < warm_up { "warm-up" } else { "measuring" };
-    let rate = grouped(operations_per_second);
+    let rate = thousands(operations_per_second);
     let p99 = p99_us.map_or_else(|| "-".to_owned(), millis);
     format!("{phase:9} {:>4} s  {rate:>9} operations/s  p99 {p99:>9}  {errors} errors", elapsed.as_secs())
 }

@@ -2,6 +2,7 @@
 
 use quorate_bench::{Call, Config, Failures, Quantiles, Report};
 
+use crate::output::text::thousands;
 use crate::output::{Table, text, time};
 
 /// The kinds of failures that occurred, the worst first.
@@ -39,7 +40,7 @@ fn setting(config: &Config) -> String {
     let chosen = config.keys.map(|keys| format!(", {}", keys.distribution)).unwrap_or_default();
     let clients = match config.rate {
         None => format!("{} clients", config.clients),
-        Some(rate) => format!("{} operations/s by at most {} clients", grouped(rate), config.clients),
+        Some(rate) => format!("{} operations/s by at most {} clients", thousands(rate), config.clients),
     };
     let ledgers = config.ledgers.map(|count| format!(", {count} ledgers")).unwrap_or_default();
     let seconds = time::seconds_exact(config.duration);
@@ -71,13 +72,13 @@ pub(super) fn call(config: &Config) -> String {
 
 fn figures(Report { config, measurement }: &Report) -> String {
     let total = &measurement.total;
-    let not_sent = config.rate.map(|_| format!(", {} calls not sent", grouped(measurement.not_sent)));
+    let not_sent = config.rate.map(|_| format!(", {} calls not sent", thousands(measurement.not_sent)));
     let mut lines = format!(
         "{} operations/s, {} transactions/s; {} operations, {} errors{}\n",
-        grouped(total.operations_per_second),
-        grouped(total.calls_per_second),
-        grouped(total.operations),
-        grouped(measurement.failures.total()),
+        thousands(total.operations_per_second),
+        thousands(total.calls_per_second),
+        thousands(total.operations),
+        thousands(measurement.failures.total()),
         not_sent.unwrap_or_default(),
     );
     let mut parts = vec![("latency", total)];
@@ -86,7 +87,7 @@ fn figures(Report { config, measurement }: &Report) -> String {
     }
     for (name, part) in parts {
         let Some(Quantiles { p50, p90, p99, p99_9, max }) = part.latency_us else { continue };
-        let [p50, p90, p99, p99_9, max] = [p50, p90, p99, p99_9, max].map(grouped);
+        let [p50, p90, p99, p99_9, max] = [p50, p90, p99, p99_9, max].map(thousands);
         lines.push_str(&format!(
             "{name}: p50 {p50} µs, p90 {p90} µs, p99 {p99} µs, p99.9 {p99_9} µs, max {max} µs\n"
         ));
@@ -97,11 +98,6 @@ fn figures(Report { config, measurement }: &Report) -> String {
 /// Microseconds as milliseconds with one digit after the point, rounded down.
 pub(super) fn millis(micros: u64) -> String {
     format!("{}.{} ms", micros / 1_000, micros % 1_000 / 100)
-}
-
-/// `2013` as `2,013`.
-pub(super) fn grouped(number: u64) -> String {
-    text::thousands(usize::try_from(number).unwrap_or(usize::MAX))
 }
 
 /// With one digit after the point, rounded down.

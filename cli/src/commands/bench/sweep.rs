@@ -4,7 +4,8 @@ use quorate_bench::chart::{Chart, Point};
 use quorate_bench::{Config, Quantiles, Report};
 use serde::Serialize;
 
-use super::report::{self, grouped};
+use super::report::{self};
+use crate::output::text::thousands;
 use crate::output::{Table, time};
 
 /// The document `bench_sweep`.
@@ -20,7 +21,7 @@ pub(super) struct Sweep {
 
 /// The number in which a run differs from the others.
 fn number(config: &Config) -> String {
-    grouped(config.rate.unwrap_or(config.clients.into()))
+    thousands(config.rate.unwrap_or(config.clients.into()))
 }
 
 impl Sweep {
@@ -57,17 +58,17 @@ impl Sweep {
                 measurement
                     .total
                     .latency_us
-                    .map_or("-".to_owned(), |latency| format!("{} µs", grouped(of(latency))))
+                    .map_or("-".to_owned(), |latency| format!("{} µs", thousands(of(latency))))
             };
             table.row([
                 &number(config),
-                &grouped(measurement.total.operations_per_second),
+                &thousands(measurement.total.operations_per_second),
                 &latency(|latency| latency.p50),
                 &latency(|latency| latency.p99),
                 &latency(|latency| latency.p99_9),
                 &latency(|latency| latency.max),
-                &grouped(measurement.failures.total()),
-                &config.rate.map_or("-".to_owned(), |_| grouped(measurement.not_sent)),
+                &thousands(measurement.failures.total()),
+                &config.rate.map_or("-".to_owned(), |_| thousands(measurement.not_sent)),
             ]);
         }
         let (workload, sizes) = self.setting().unwrap_or_default();

@@ -19,7 +19,7 @@ pub(super) fn table(ledger: &str, report: &Report) -> String {
     lines.extend(BTreeMap::from_iter(survey.digests.clone()));
     lines.push(("checked", words(&survey.checked.join(", "))));
     if survey.unverified > 0 {
-        let count = thousands(usize::try_from(survey.unverified).unwrap_or(usize::MAX));
+        let count = thousands(survey.unverified);
         lines.push(("unverified", format!("{count} of the {units}")));
     }
     lines.push(("values", thousands(counts.values)));

@@ -46,7 +46,7 @@ impl Document {
     /// What it contains, or why that is not known. The text is not escaped.
     pub fn contents(&self) -> String {
         match (&self.components, &self.predicate_type) {
-            (Some(number), _) => count(number.parse().unwrap_or_default(), "component"),
+            (Some(number), _) => count(number.parse::<u64>().unwrap_or_default(), "component"),
             (None, Some(predicate_type)) => predicate_type.clone(),
             (None, None) => format!("unknown: it {}", self.problem.as_deref().unwrap_or_default()),
         }
