@@ -32,7 +32,6 @@ impl ArchiveArgs {
     }
 
     pub(crate) fn read(&self) -> Result<Archives, CliError> {
-        let archives = Archives::default().decrypt_with(self.identities.read()?);
-        Ok(self.archive.iter().cloned().fold(archives, Archives::at))
+        self.identities.archives(self.archive.as_ref())
     }
 }

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use quorate_admin::backup::Archives;
 use quorate_archive::{Archive, Identities, Recipients};
 use quorate_archive_s3::Location;
 use quorate_client::files::read_text;
@@ -87,6 +88,11 @@ impl IdentityArgs {
             output.warn("the backup is not encrypted, so --identity is not needed");
         }
         Ok(archive)
+    }
+
+    /// The archives of dropped ledgers, at this location or at their recorded ones.
+    pub(crate) fn archives(&self, location: Option<&Location>) -> Result<Archives, CliError> {
+        Ok(Archives { location: location.cloned(), identities: self.read()?, recipients: None })
     }
 
     pub(crate) fn read(&self) -> Result<Identities, CliError> {

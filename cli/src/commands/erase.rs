@@ -4,7 +4,8 @@ mod apply;
 pub(crate) mod archives;
 mod bulk;
 
-use quorate_admin::retention::{ArchiveAccess, Scope, Selection, Target, plan_trail};
+use quorate_admin::backup::Archives;
+use quorate_admin::retention::{Scope, Selection, Target, plan_trail};
 use quorate_client::{Revision, Transaction};
 
 use self::apply::Erasure;
@@ -81,7 +82,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let consequence = format!("this destroys {what} permanently");
     confirm(args.i_understand.as_deref(), given, &warning, &consequence)?;
     let target = Target { key: key.into(), revision: Revision::new(revision) };
-    with_archives(global, access.archives(), async |session| {
+    with_archives(global, access.clone(), async |session| {
         let scope = Scope::open(&session.ledger, global.single_ledger).await?;
         let result = Box::pin(erase_one(session, &scope, args, &target, &access)).await;
         if !result.as_ref().is_err_and(|error| ["ledger_frozen", "ledger_dropped"].contains(&error.reason()))
@@ -102,7 +103,7 @@ async fn erase_one(
     scope: &Scope,
     args: &Args,
     target: &Target,
-    access: &ArchiveAccess,
+    access: &Archives,
 ) -> Result<Exit, CliError> {
     if !scope.has_rotated() {
         return erase_in_ledger(session, args, target).await;

@@ -77,8 +77,7 @@ pub(crate) struct Args {
 }
 
 pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    let archives = Archives::default().decrypt_with(args.identities.read()?);
-    let archives = args.archive.iter().cloned().fold(archives, Archives::at);
+    let archives = args.identities.archives(args.archive.as_ref())?;
     // At normal priority, because it must keep up when the machine is busy.
     if args.follow {
         let recipients = args.recipients.read()?;

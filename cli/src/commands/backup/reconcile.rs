@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use quorate_admin::backup::Archives;
 use quorate_admin::restore::{Changes, LedgerChanges, Reconciliation};
 use quorate_archive::{Archive, Folder};
 use quorate_archive_s3::Location;
@@ -68,7 +67,7 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let copy = work.path().to_owned();
     let _cleanup = on_termination(move || drop(std::fs::remove_dir_all(&copy)))?;
     let source = args.open(global, &old_policy, work.path())?;
-    let archives = Archives::default().decrypt_with(args.identities.read()?);
+    let archives = args.identities.archives(None)?;
     let changes = with_archives(global, archives, async |session| {
         let lost = Reconciliation::read(&session.client, &source, &old_policy, &args.except_authors).await?;
         drop(work);

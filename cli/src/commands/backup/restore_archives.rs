@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use quorate_admin::backup::{Archives, RestoredArchive, restore_archives};
+use quorate_admin::backup::{RestoredArchive, restore_archives};
 use quorate_archive_s3::Location;
 use serde::Serialize;
 
@@ -49,7 +49,7 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     // A wrong location or key would otherwise be reported once for each ledger.
     args.keys.identities.open(&args.from, global.output())?;
     let recipients = args.keys.recipients(global.output())?;
-    let backup = Archives::default().at(args.from.clone()).decrypt_with(args.keys.identities.read()?);
+    let backup = args.keys.identities.archives(Some(&args.from))?;
     with_archives(global, backup, async |session| {
         let spinner = session.output.spinner();
         let on_ledger = |ledger: &str| spinner.set_message(format!("rebuilding {ledger}"));

@@ -1,7 +1,8 @@
 //! Carries out a confirmed erasure, and reports it.
 
+use quorate_admin::backup::Archives;
 use quorate_admin::retention::{
-    ArchiveAccess, ArchiveErasures, Executed, SAMPLE, Scope, Selected, TrailPlan, apply_erasures,
+    ArchiveErasures, Executed, SAMPLE, Scope, Selected, TrailPlan, apply_erasures,
 };
 
 use super::archives;
@@ -22,7 +23,7 @@ pub(super) struct Erasure<'a> {
 
 impl Erasure<'_> {
     /// Erases the values, and then removes those of rotated ledgers from their archives, including any that an earlier run left there.
-    pub(super) async fn apply(&self, access: &ArchiveAccess) -> Result<Exit, CliError> {
+    pub(super) async fn apply(&self, access: &Archives) -> Result<Exit, CliError> {
         let output = self.session.output;
         let rotated = self.execute().await?.rotated;
         let spinner = output.spinner().with_message("rewriting archives");

@@ -1,8 +1,7 @@
 //! The options and the report for the archives of a trail's rotated ledgers.
 
-use quorate_admin::retention::{
-    ArchiveAccess, ArchiveErasures, HeldOnNodes, RewrittenArchive, UnchangedArchive,
-};
+use quorate_admin::backup::Archives;
+use quorate_admin::retention::{ArchiveErasures, HeldOnNodes, RewrittenArchive, UnchangedArchive};
 use quorate_archive_s3::Location;
 
 use crate::args::{IdentityArgs, RecipientArgs};
@@ -25,9 +24,9 @@ pub(super) struct Args {
 }
 
 impl Args {
-    pub(super) fn read(&self) -> Result<ArchiveAccess, CliError> {
+    pub(super) fn read(&self) -> Result<Archives, CliError> {
         let identities = self.identities.read()?;
-        Ok(ArchiveAccess { identities, recipients: self.recipients.read()?, moved_to: self.archive.clone() })
+        Ok(Archives { identities, recipients: self.recipients.read()?, location: self.archive.clone() })
     }
 }
 

@@ -5,7 +5,8 @@ use std::fs::File;
 use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 
-use quorate_admin::retention::{self, ArchiveAccess, ListForm, Row, Scope, Selection, TrailPlan};
+use quorate_admin::backup::Archives;
+use quorate_admin::retention::{self, ListForm, Row, Scope, Selection, TrailPlan};
 use quorate_base::time::clock;
 use quorate_client::Micros;
 use quorate_client::files::write_atomically;
@@ -84,7 +85,7 @@ pub(super) fn run(
     args: &Args,
     key_as: KeyAs,
     given: Option<&str>,
-    access: &ArchiveAccess,
+    access: &Archives,
 ) -> Result<Exit, CliError> {
     if given.is_some() && args.max.is_none() && !args.dry_run {
         return Err(CliError::usage(
@@ -94,7 +95,7 @@ pub(super) fn run(
     }
     let selection = selection(args, key_as)?;
     let rows = args.from.as_deref().map(|path| read_list(path, args, key_as, global.output())).transpose()?;
-    with_archives(global, access.archives(), async |session| {
+    with_archives(global, access.clone(), async |session| {
         let scope = Scope::open(&session.ledger, global.single_ledger).await?;
         let spinner = session.output.spinner().with_message("reading the log");
         let plan = Box::pin(retention::plan_trail(&scope, &selection, rows.as_ref())).await;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_admin::retention::ArchiveAccess;
+use quorate_admin::backup::Archives;
 use quorate_admin::trail::{self, Archiving, Dropped, Maintained, Period, Schedule, Step, TrailError};
 use quorate_archive_s3::Location;
 use quorate_client::Micros;
@@ -68,7 +68,7 @@ struct Failure {
 
 pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let schedule = args.schedule()?;
-    with_archives(global, schedule.access.archives(), async |session| {
+    with_archives(global, schedule.access.clone(), async |session| {
         let mut trail = Box::pin(trail::open(&session.client, &args.name)).await?;
         let announce = |ledger: &str| {
             session.output.hint(&format!(
@@ -107,11 +107,7 @@ impl Args {
         Ok(Schedule {
             every: self.every,
             archiving: self.archive_to.clone().map(archiving),
-            access: ArchiveAccess {
-                identities: self.identities.read()?,
-                recipients,
-                moved_to: self.archive.clone(),
-            },
+            access: Archives { recipients, ..self.identities.archives(self.archive.as_ref())? },
             since: self.since,
             dry_run: self.dry_run,
         })

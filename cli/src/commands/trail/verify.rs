@@ -1,6 +1,5 @@
 //! `quorate trail verify`.
 
-use quorate_admin::retention::ArchiveAccess;
 use quorate_admin::trail::{self, Problem, Tenure, Verification, VerifiedLedger};
 use quorate_archive_s3::Location;
 use quorate_client::Micros;
@@ -26,11 +25,7 @@ pub(crate) struct Args {
 }
 
 pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    let access = ArchiveAccess {
-        identities: args.identities.read()?,
-        recipients: None,
-        moved_to: args.archive.clone(),
-    };
+    let access = args.identities.archives(args.archive.as_ref())?;
     online(global, async |session| {
         let trail = Box::pin(trail::open(&session.client, &args.name)).await?;
         let spinner = session.output.spinner();

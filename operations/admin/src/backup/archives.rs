@@ -1,11 +1,12 @@
 //! Gives a client access to the archives of dropped ledgers, in directories and object stores.
 
 use std::error::Error;
-use std::fmt;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use quorate_archive::{Archive, Entries, Export, Identities, MANIFEST, SegmentEntries, Storage, open_index};
+use quorate_archive::{
+    Archive, Entries, Export, Identities, MANIFEST, Recipients, SegmentEntries, Storage, open_index,
+};
 use quorate_archive_s3::{BucketError, Location};
 use quorate_client::{
     ArchiveSource, ArchivedLog, DroppedLedger, IndexFile, LogEntry, LogIndex, TemporaryFile,
@@ -20,35 +21,27 @@ use super::error::BackupError;
 /// By default it follows the location that the cluster has recorded, but only to an absolute path or to a bucket in the store
 /// that this process's `AWS_*` variables describe. It reads only the parts of the entries and of the index that a call needs. If
 /// the archive has no index, one is built in a temporary file without a name.
-#[derive(Clone, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Archives {
-    location: Option<Location>,
-    identities: Identities,
-}
-
-impl fmt::Debug for Archives {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Archives").field("location", &self.location).finish_non_exhaustive()
-    }
+    /// Read from here instead of the recorded location, or from `LOCATION/<ledger>` if that holds an archive. It may also be a backup.
+    pub location: Option<Location>,
+    /// The keys with which encrypted archives are read.
+    pub identities: Identities,
+    /// The keys to which archives are encrypted. Rewriting an encrypted archive needs all that it was encrypted to.
+    pub recipients: Option<Recipients>,
 }
 
 impl Archives {
-    /// Reads from this location instead of the recorded one, or from `LOCATION/<ledger>` if that holds an archive. The location
-    /// may also be a backup.
-    #[must_use]
-    pub fn at(self, location: Location) -> Self {
-        Self { location: Some(location), ..self }
-    }
-
-    /// Sets the keys with which an encrypted archive is read.
-    #[must_use]
-    pub fn decrypt_with(self, identities: Identities) -> Self {
-        Self { identities, ..self }
-    }
-
-    /// Opens the archive of a ledger as a client with [`Archives::at`] would.
+    /// Opens the archive of a ledger as a client with this [`location`](Self::location) would.
     pub fn export(&self, location: &Location, ledger: &LedgerName) -> Result<Export, BackupError> {
         Ok(Export::open_in(location_in(location, ledger)?.open()?)?.decrypt_with(self.identities.clone()))
+    }
+
+    /// Opens the archive of a dropped ledger, without verifying it.
+    pub(crate) fn export_of(&self, dropped: &DroppedLedger) -> Result<(Location, Export), BackupError> {
+        let location = self.locate(dropped)?;
+        let export = Export::open_in(location.open()?)?.decrypt_with(self.identities.clone());
+        Ok((location, export))
     }
 
     /// Where the archive of a ledger is looked for.

@@ -32,7 +32,7 @@ pub struct RestoredArchive {
     pub reason: Option<String>,
 }
 
-/// Writes the missing archive of every dropped ledger that has not expired. `client` must [read dropped ledgers](super::Archives::at)
+/// Writes the missing archive of every dropped ledger that has not expired. `client` must [read dropped ledgers](super::Archives::location)
 /// from a backup. `on_ledger` is told of each ledger first. File operations block the calling thread.
 ///
 /// An archive goes to its recorded location if that is within `out`, and to `out/<ledger>` otherwise. No other place is written, because

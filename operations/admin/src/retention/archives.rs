@@ -1,7 +1,6 @@
 //! Removes the values that a trail has erased from the archives of its dropped ledgers.
 
-use quorate_archive::{ArchiveError, Export, Identities, Recipients, Removal};
-use quorate_archive_s3::Location;
+use quorate_archive::{ArchiveError, Removal};
 use quorate_client::DroppedLedger;
 use quorate_core::report::text;
 use quorate_trail::{Erasures, Trail};
@@ -10,35 +9,6 @@ use serde::Serialize;
 use super::error::RetentionError;
 use super::on_nodes::Destruction;
 use crate::backup::{Archives, BackupError, remove_erased};
-
-/// What it takes to find, read and write the archives of a trail.
-#[derive(Clone, Default)]
-pub struct ArchiveAccess {
-    /// The keys with which encrypted archives are read.
-    pub identities: Identities,
-    /// The keys to which archives are encrypted. Rewriting an encrypted archive needs all that it was encrypted to.
-    pub recipients: Option<Recipients>,
-    /// Where the archives are, if not at their recorded locations; see [`Archives::at`].
-    pub moved_to: Option<Location>,
-}
-
-impl ArchiveAccess {
-    /// The source with which a client reads the same archives.
-    #[must_use]
-    pub fn archives(&self) -> Archives {
-        self.moved_to
-            .iter()
-            .cloned()
-            .fold(Archives::default().decrypt_with(self.identities.clone()), Archives::at)
-    }
-
-    /// Opens the archive of a dropped ledger, without verifying it.
-    pub(crate) fn open(&self, dropped: &DroppedLedger) -> Result<(Location, Export), BackupError> {
-        let location = self.archives().locate(dropped)?;
-        let export = Export::open_in(location.open()?)?.decrypt_with(self.identities.clone());
-        Ok((location, export))
-    }
-}
 
 /// What became of the erased values of rotated ledgers. Archives that had none of them are not listed.
 #[derive(Debug, Clone, Default, Serialize)]
@@ -112,7 +82,7 @@ impl ArchiveErasures {
 pub async fn apply_erasures(
     trail: &Trail,
     ledgers: &[String],
-    access: &ArchiveAccess,
+    access: &Archives,
 ) -> Result<ArchiveErasures, RetentionError> {
     let mut result = ArchiveErasures::default();
     let Some(first) = ledgers.first() else { return Ok(result) };
@@ -131,10 +101,8 @@ pub async fn apply_erasures(
             result.on_nodes.extend((values > 0).then_some(HeldOnNodes { ledger, values }));
             continue;
         };
-        let location = access
-            .archives()
-            .locate(&dropped)
-            .map_or_else(|_| dropped.location().to_owned(), |it| it.to_string());
+        let location =
+            access.locate(&dropped).map_or_else(|_| dropped.location().to_owned(), |it| it.to_string());
         let error = match Box::pin(rewrite(trail, &dropped, &erasures, access)).await {
             Ok(0) => continue,
             Ok(removed) => {
@@ -164,9 +132,9 @@ async fn rewrite(
     trail: &Trail,
     dropped: &DroppedLedger,
     erasures: &Erasures,
-    access: &ArchiveAccess,
+    access: &Archives,
 ) -> Result<u64, BackupError> {
-    let (location, export) = access.open(dropped)?;
+    let (location, export) = access.export_of(dropped)?;
     let note = export.note(dropped.name())?;
     if (note.checkpoint().size, note.checkpoint().root) != (dropped.size(), dropped.root()) {
         return Err(BackupError::OtherArchive {

@@ -18,9 +18,7 @@ mod retire;
 mod scope;
 mod select;
 
-pub use archives::{
-    ArchiveAccess, ArchiveErasures, HeldOnNodes, RewrittenArchive, UnchangedArchive, apply_erasures,
-};
+pub use archives::{ArchiveErasures, HeldOnNodes, RewrittenArchive, UnchangedArchive, apply_erasures};
 pub use error::RetentionError;
 pub use execute::Executed;
 pub(crate) use execute::record_erasures;

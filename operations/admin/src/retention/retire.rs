@@ -9,8 +9,9 @@ use quorate_archive_s3::Location;
 use quorate_client::Client;
 use quorate_client::files::FileError;
 
-use super::archives::ArchiveAccess;
-use crate::backup::{BackupError, Progress, archive_ledger, archive_ledger_to_store, verify_for_drop};
+use crate::backup::{
+    Archives, BackupError, Progress, archive_ledger, archive_ledger_to_store, verify_for_drop,
+};
 
 /// A ledger that the nodes no longer hold.
 #[derive(Debug, Clone)]
@@ -34,7 +35,7 @@ pub async fn retire(
     client: &Client,
     ledger: &str,
     (to, work): (&Location, &Path),
-    access: &ArchiveAccess,
+    access: &Archives,
     mut progress: impl FnMut(Progress),
 ) -> Result<Retired, BackupError> {
     if let Some(dropped) = client.ledger(ledger).dropped().await? {

@@ -20,8 +20,8 @@ use super::checks::find;
 use super::error::TrailError;
 use super::rotate::{NotaryRecords, Rotation, advance, check, plan_repair, repair};
 use super::schedule::Period;
-use crate::backup::{BackupError, below};
-use crate::retention::{ArchiveAccess, ArchiveErasures, Destruction, apply_erasures, retire};
+use crate::backup::{Archives, BackupError, below};
+use crate::retention::{ArchiveErasures, Destruction, apply_erasures, retire};
 
 /// What [`maintain`] is to do.
 pub struct Schedule {
@@ -30,7 +30,7 @@ pub struct Schedule {
     /// `None` keeps every ledger on the nodes.
     pub archiving: Option<Archiving>,
     /// The keys of encrypted archives.
-    pub access: ArchiveAccess,
+    pub access: Archives,
     /// The archives of ledgers that were rotated before this time were deleted on purpose.
     pub since: Option<Micros>,
     /// Whether to report what is due without changing anything.

@@ -16,8 +16,8 @@ use super::checks::find;
 use super::error::TrailError;
 use super::rotate::interrupted;
 use super::show::Tenure;
-use crate::backup::BackupError;
-use crate::retention::{ArchiveAccess, Destruction};
+use crate::backup::{Archives, BackupError};
+use crate::retention::Destruction;
 
 /// The document `trail_verification`.
 #[derive(Debug, Clone, Serialize)]
@@ -98,7 +98,7 @@ impl Serialize for Problem {
 pub async fn verify(
     trail: &Trail,
     since: Option<Micros>,
-    access: &ArchiveAccess,
+    access: &Archives,
     mut on_ledger: impl FnMut(&str),
 ) -> Result<Verification, TrailError> {
     let erasures = Erasures::read(trail).await?;
@@ -147,7 +147,7 @@ struct Examined {
 async fn examine(
     member: &Member,
     (erasures, destruction): (&Erasures, Destruction),
-    access: &ArchiveAccess,
+    access: &Archives,
 ) -> Result<Examined, Error> {
     let ledger = &member.ledger;
     let name = ledger.name();
@@ -172,7 +172,7 @@ async fn examine(
         return Ok(Examined { result, end, links: Some(links_in(ledger).await?) });
     };
     result.archive = Some(dropped.location().to_owned());
-    let contents = access.open(&dropped).map_err(problem_of).and_then(|(location, export)| {
+    let contents = access.export_of(&dropped).map_err(problem_of).and_then(|(location, export)| {
         result.archive = Some(location.to_string());
         verify_archive(export, &dropped, erasures)
     });

@@ -1,6 +1,6 @@
 //! What `trail verify` finds in ledgers that are still on the nodes. The gateway's tests cover archives and the commands.
 
-use quorate_admin::retention::ArchiveAccess;
+use quorate_admin::backup::Archives;
 use quorate_admin::trail::verify;
 use quorate_client::{PutOptions, ReadOptions, Transaction};
 use quorate_keys::registry::{TRAIL_LINK, TRAIL_ROTATED};
@@ -8,7 +8,7 @@ use quorate_memory::MemoryCluster;
 use quorate_trail::{Link, Trail, complete_rotations};
 
 async fn problems(trail: &Trail) -> String {
-    let ledgers = Box::pin(verify(trail, None, &ArchiveAccess::default(), |_| {})).await.unwrap().ledgers;
+    let ledgers = Box::pin(verify(trail, None, &Archives::default(), |_| {})).await.unwrap().ledgers;
     format!("{:?}", ledgers.iter().flat_map(|ledger| &ledger.problems).collect::<Vec<_>>())
 }
 

@@ -7,9 +7,10 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures::TryStreamExt as _;
+use quorate_admin::backup::Archives;
 use quorate_admin::retention::{
-    ArchiveAccess, ListForm, RetentionError, Row, Scope, Selection, TrailPlan, apply_erasures, plan_trail,
-    read_rows, write_rows,
+    ListForm, RetentionError, Row, Scope, Selection, TrailPlan, apply_erasures, plan_trail, read_rows,
+    write_rows,
 };
 use quorate_client::{Ledger, LogIndex, LogRecord, Micros, OpKind, Revision, Transaction};
 use quorate_core::system::access::Role;
@@ -219,7 +220,7 @@ async fn a_rotation_or_an_interruption_during_an_erasure_loses_nothing() {
     execute(&first, &rest).await;
     assert_eq!(visible(&first).await, ["1:kept@1".to_owned()].into());
     let trail = Trail::open(&first).await.unwrap();
-    let held = apply_erasures(&trail, &[first.name().to_owned()], &ArchiveAccess::default()).await.unwrap();
+    let held = apply_erasures(&trail, &[first.name().to_owned()], &Archives::default()).await.unwrap();
     assert!(!held.is_complete() && held.on_nodes[0].values == 400 - 32);
 }
 
