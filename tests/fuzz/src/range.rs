@@ -1,6 +1,6 @@
 //! What an auditor and an eraser receive from others: exported ranges, and lists of values.
 
-use quorate_admin::retention::{read_list, write_list};
+use quorate_admin::retention::{read_rows, write_list};
 use quorate_client::{EventStream, Signers};
 use quorate_core::policy::Policy;
 use quorate_range::{Scope, Streams, verify, verify_scope};
@@ -88,8 +88,13 @@ fn lists() -> Target {
         "erasure-list",
         [CSV, JSON_LINES, br#"{"rows": [{"key": {"base64": "/w=="}, "revision": 1}]}"#],
         |list| {
-            let read = |list: &[u8]| read_list(list, &|key| Some(key.into())).map(Vec::from_iter);
-            let Ok(targets) = read(list) else { return false };
+            let read = |list: &[u8]| {
+                let rows = read_rows(list, &|key| Some(key.into())).ok()?.rows;
+                Some(Vec::from_iter(
+                    rows.into_iter().map(|row| row.target).collect::<std::collections::BTreeSet<_>>(),
+                ))
+            };
+            let Some(targets) = read(list) else { return false };
             let mut saved = Vec::new();
             write_list(&mut saved, &targets).expect("it is in memory");
             assert_eq!(read(&saved).expect("it was just written"), targets);

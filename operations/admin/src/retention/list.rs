@@ -78,17 +78,6 @@ pub fn read_rows(
     Ok(List { rows: parser.rows, form: parser.form })
 }
 
-/// Like [`read_rows`], but returns only the keys and revisions.
-///
-/// # Errors
-/// As [`read_rows`].
-pub fn read_list(
-    file: impl Read,
-    decode_key: &dyn Fn(&str) -> Option<Vec<u8>>,
-) -> Result<BTreeSet<Target>, RetentionError> {
-    Ok(read_rows(file, decode_key)?.rows.into_iter().map(|row| row.target).collect())
-}
-
 /// Writes values and their ledgers as CSV that [`read_rows`] reads.
 ///
 /// # Errors
@@ -116,7 +105,7 @@ fn parse_place(text: &str) -> Option<Place> {
     Some(Place { index: LogIndex::new(index.parse().ok()?), position: position.parse().ok()?, digest })
 }
 
-/// Writes a list as CSV that [`read_list`] reads.
+/// Writes a list as CSV that [`read_rows`] reads, without ledgers and places.
 ///
 /// # Errors
 /// Those of `file`.
@@ -342,7 +331,8 @@ mod tests {
     use super::*;
 
     fn read(text: impl Read) -> Result<Vec<Target>, RetentionError> {
-        read_list(text, &|key| Some(key.into())).map(Vec::from_iter)
+        let rows = read_rows(text, &|key| Some(key.into()))?.rows;
+        Ok(Vec::from_iter(rows.into_iter().map(|row| row.target).collect::<BTreeSet<_>>()))
     }
 
     fn target(key: &'static [u8], revision: u64) -> Target {

@@ -22,10 +22,10 @@ pub use archives::{ArchiveErasures, HeldOnNodes, RewrittenArchive, UnchangedArch
 pub use error::RetentionError;
 pub use execute::Executed;
 pub(crate) use execute::record_erasures;
-pub use list::{List, ListForm, Row, read_list, read_rows, write_list, write_rows};
+pub use list::{List, ListForm, Row, read_rows, write_list, write_rows};
 pub(crate) use on_nodes::Destruction;
 pub use plan::{LedgerPlan, TrailPlan, plan_trail};
 pub use report::{Report, SAMPLE, Sampled};
-pub use retire::{Retired, retire};
+pub use retire::retire;
 pub use scope::Scope;
 pub use select::{Place, Selected, Selection, Target};

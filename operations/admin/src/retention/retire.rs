@@ -13,18 +13,9 @@ use crate::backup::{
     Archives, BackupError, Progress, archive_ledger, archive_ledger_to_store, verify_for_drop,
 };
 
-/// A ledger that the nodes no longer hold.
-#[derive(Debug, Clone)]
-#[non_exhaustive]
-pub struct Retired {
-    /// The recorded location of its archive.
-    pub location: String,
-    /// Whether it was dropped before this call.
-    pub was_dropped: bool,
-}
-
 /// Archives a rotated ledger to `to`, without the values that its trail has erased, and drops it. An archive for an object store is
-/// prepared below `work`. File operations and verification block the calling thread.
+/// prepared below `work`. File operations and verification block the calling thread. Returns the recorded location of the archive, or
+/// `None` if the ledger was dropped before.
 ///
 /// A complete archive at `to` is verified and used. It may hold values that were erased after it was made, so call
 /// [`apply_erasures`](super::apply_erasures) afterwards.
@@ -37,9 +28,9 @@ pub async fn retire(
     (to, work): (&Location, &Path),
     access: &Archives,
     mut progress: impl FnMut(Progress),
-) -> Result<Retired, BackupError> {
-    if let Some(dropped) = client.ledger(ledger).dropped().await? {
-        return Ok(Retired { location: dropped.location().to_owned(), was_dropped: true });
+) -> Result<Option<String>, BackupError> {
+    if client.ledger(ledger).dropped().await?.is_some() {
+        return Ok(None);
     }
     let recipients = access.recipients.as_ref();
     let (archived, leftover) = match to {
@@ -65,5 +56,5 @@ pub async fn retire(
         _ => {}
     }
     let plan = Box::pin(verify_for_drop(client, ledger, (to, access.identities.clone()), progress)).await?;
-    Ok(Retired { location: plan.execute(client).await?, was_dropped: false })
+    Ok(Some(plan.execute(client).await?))
 }

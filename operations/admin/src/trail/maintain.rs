@@ -203,8 +203,9 @@ async fn archive_due(
         on_archive(name);
         let to = below(&directory, name);
         match Box::pin(retire(client, name, (&to, &archiving.work_dir), &schedule.access, |_| {})).await {
-            Ok(retired) if retired.was_dropped => {}
-            Ok(retired) => done.dropped.push(Dropped { ledger: name.to_owned(), archive: retired.location }),
+            Ok(archive) => {
+                done.dropped.extend(archive.map(|archive| Dropped { ledger: name.to_owned(), archive }))
+            }
             Err(error) => done.failures.push((Step::Archive(name.to_owned()), error.into())),
         }
     }
