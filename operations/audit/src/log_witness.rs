@@ -5,16 +5,15 @@
 //! simultaneous submissions the second is judged against the first, and even after a crash no smaller size and
 //! no other root is ever signed.
 
-use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use quorate_base::time::clock;
 use quorate_core::checkpoint::Checkpoint;
 use quorate_core::key::CosignerKey;
 use quorate_core::policy::Policy;
-use redb::{Database, ReadableTable as _, TableDefinition};
+use redb::{ReadableTable as _, TableDefinition};
 
-use crate::store::{Promise, StoreError};
+use crate::store::{Promise, Store, StoreError};
 use crate::submission::{Answer, Recorded, Refusal, Submission, signature_line};
 
 /// origin → [`Promise`]
@@ -27,7 +26,8 @@ const CACHE: usize = 4 << 20;
 pub struct LogWitness {
     key: CosignerKey,
     logs: Policy,
-    records: Records,
+    /// What was last cosigned for each origin.
+    store: Store,
 }
 
 impl LogWitness {
@@ -36,7 +36,7 @@ impl LogWitness {
     /// # Errors
     /// [`StoreError`].
     pub fn open(directory: &Path, key: CosignerKey, logs: Policy) -> Result<Self, StoreError> {
-        Ok(Self { key, logs, records: Records::open(directory)? })
+        Ok(Self { key, logs, store: Store::without_tables(&directory.join("witness.db"), CACHE)? })
     }
 
     /// Answers one submission. Blocks until what is signed is on disk.
@@ -49,42 +49,12 @@ impl LogWitness {
             Err(refusal) => return Ok(Answer::Refused(refusal)),
         };
         let judge = |recorded| submission.judge(&self.logs, recorded).cloned();
-        let (checkpoint, time) = match self.records.replace(submission.origin(), judge)? {
+        let (checkpoint, time) = match self.replace(submission.origin(), judge)? {
             Ok(promised) => promised,
             Err(refusal) => return Ok(Answer::Refused(refusal)),
         };
         let line = signature_line(&self.key, checkpoint, time);
-        line.map(Answer::Cosigned).map_err(|error| self.records.damaged(error))
-    }
-}
-
-/// The database with what was last cosigned for each origin.
-struct Records {
-    database: Database,
-    path: PathBuf,
-}
-
-impl fmt::Debug for Records {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Records").field("path", &self.path).finish_non_exhaustive()
-    }
-}
-
-impl Records {
-    fn error(&self, source: impl Into<redb::Error>) -> StoreError {
-        StoreError::Database { path: self.path.clone(), source: source.into() }
-    }
-
-    fn damaged(&self, problem: impl fmt::Display) -> StoreError {
-        StoreError::Promises { path: self.path.clone(), problem: problem.to_string() }
-    }
-
-    fn open(directory: &Path) -> Result<Self, StoreError> {
-        let path = directory.join("witness.db");
-        let opened = crate::store::open_database(&path, CACHE);
-        let database =
-            opened.map_err(|source| StoreError::Database { path: path.clone(), source: source.into() })?;
-        Ok(Self { database, path })
+        line.map(Answer::Cosigned).map_err(|error| self.store.unknown_promises(error))
     }
 
     /// Judges a submission against the record of its origin, and replaces the record if it passes. Gives the
@@ -95,14 +65,13 @@ impl Records {
         judge: impl FnOnce(Option<Recorded>) -> Result<Checkpoint, Refusal>,
     ) -> Result<Result<(Checkpoint, u64), Refusal>, StoreError> {
         // One at a time: the next waits here until this one is on disk.
-        let transaction = self.database.begin_write().map_err(|error| self.error(error))?;
+        let transaction = self.store.begin()?;
         let promised = {
-            let mut table = transaction.open_table(LOGS).map_err(|error| self.error(error))?;
-            let before = match table.get(origin).map_err(|error| self.error(error))? {
-                Some(row) => Some(
-                    Promise::decode(row.value())
-                        .ok_or_else(|| self.damaged(format!("the record of {origin} does not decode")))?,
-                ),
+            let mut table = transaction.open_table(LOGS).map_err(|error| self.store.error(error))?;
+            let before = match table.get(origin).map_err(|error| self.store.error(error))? {
+                Some(row) => Some(Promise::decode(row.value()).ok_or_else(|| {
+                    self.store.unknown_promises(format!("the record of {origin} does not decode"))
+                })?),
                 None => None,
             };
             let checkpoint = match judge(before.map(Promise::recorded)) {
@@ -111,10 +80,10 @@ impl Records {
             };
             let time_secs = before.map_or(0, |before| before.time_secs).max(clock::now().as_secs());
             let promise = Promise { size: checkpoint.size, time_secs, root: checkpoint.root };
-            table.insert(origin, promise.encode().as_slice()).map_err(|error| self.error(error))?;
+            table.insert(origin, promise.encode().as_slice()).map_err(|error| self.store.error(error))?;
             (checkpoint, time_secs)
         };
-        transaction.commit().map_err(|error| self.error(error))?;
+        transaction.commit().map_err(|error| self.store.error(error))?;
         Ok(Ok(promised))
     }
 }

@@ -61,11 +61,6 @@ impl Snapshot {
 
 impl Progress {
     #[must_use]
-    pub fn new() -> Self {
-        Self::default()
-    }
-
-    #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         self.lock().snapshot.clone()
     }

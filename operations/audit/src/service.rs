@@ -374,7 +374,7 @@ impl LedgerAudit {
         let path = state_file(directory, name);
         let auditor = tokio::task::spawn_blocking(move || Auditor::open(&path, &origin, bounds)).await??;
         report(Event::Opened { ledger: name, next: auditor.next(), label: &label });
-        let progress = Arc::new(Progress::new());
+        let progress = Arc::new(Progress::default());
         progress.allow_dropped(config.allow_dropped);
         overview.add(name.clone(), label, Arc::clone(&progress));
         let options =

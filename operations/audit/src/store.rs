@@ -99,28 +99,20 @@ impl Promise {
     }
 }
 
-/// The database of one ledger's audit. Only one process at a time can open it.
+/// The database of one ledger's audit, or of the witness for other logs. Only one process at a time can open it.
+#[derive(Debug)]
 pub(crate) struct Store {
     database: Database,
     path: PathBuf,
 }
 
-impl fmt::Debug for Store {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Store").field("path", &self.path).finish_non_exhaustive()
-    }
-}
-
 impl Store {
-    /// Opens or creates the file, and caches at most this many bytes of it.
+    /// Opens or creates the file of an audit, and caches at most this many bytes of it.
     ///
     /// # Errors
     /// [`StoreError`]; also while another process has it open.
     pub(crate) fn open(path: &Path, cache_bytes: usize) -> Result<Self, StoreError> {
-        let path = path.to_owned();
-        let opened = open_database(&path, cache_bytes);
-        let database = opened.map_err(|error| database_error(&path, error))?;
-        let store = Self { database, path };
+        let store = Self::without_tables(path, cache_bytes)?;
         let tables = store.begin()?;
         for table in [LEAVES, BUCKETS, REQUESTS, EXPIRY, META] {
             tables.open_table(table).map_err(|error| store.error(error))?;
@@ -129,12 +121,21 @@ impl Store {
         Ok(store)
     }
 
+    pub(crate) fn without_tables(path: &Path, cache_bytes: usize) -> Result<Self, StoreError> {
+        let database = open_database(path, cache_bytes).map_err(|error| database_error(path, error))?;
+        Ok(Self { database, path: path.to_owned() })
+    }
+
     pub(crate) fn error(&self, source: impl Into<redb::Error>) -> StoreError {
         database_error(&self.path, source)
     }
 
     pub(crate) fn damaged(&self, problem: impl fmt::Display) -> StoreError {
         StoreError::Damaged { path: self.path.clone(), problem: problem.to_string() }
+    }
+
+    pub(crate) fn unknown_promises(&self, problem: impl fmt::Display) -> StoreError {
+        StoreError::Promises { path: self.path.clone(), problem: problem.to_string() }
     }
 
     /// A transaction that is on disk once it is committed.
@@ -154,42 +155,38 @@ impl Store {
 
     /// The same, whichever ledger it is in.
     pub(crate) fn any_position(&self) -> Result<Option<Position>, StoreError> {
-        let read = self.database.begin_read().map_err(|error| self.error(error))?;
-        let table = read.open_table(META).map_err(|error| self.error(error))?;
-        let Some(row) = table.get(POSITION).map_err(|error| self.error(error))? else {
-            return Ok(None);
-        };
-        decode(row.value()).map(Some).ok_or_else(|| self.damaged("its position does not decode"))
+        let Some(row) = self.meta(POSITION).map_err(|error| self.error(error))? else { return Ok(None) };
+        decode(&row).map(Some).ok_or_else(|| self.damaged("its position does not decode"))
     }
 
     /// Replaces the position. It is on disk when this returns.
     pub(crate) fn replace_position(&self, position: &Position) -> Result<(), StoreError> {
-        let transaction = self.begin()?;
-        put_position(&transaction, position).map_err(|error| self.error(error))?;
-        transaction.commit().map_err(|error| self.error(error))
+        self.put_meta(POSITION, &encode(position)).map_err(|error| self.error(error))
     }
 
     /// What was signed last, if anything.
     pub(crate) fn promise(&self) -> Result<Option<Promise>, StoreError> {
-        let read = self.database.begin_read().map_err(|error| self.error(error))?;
-        let table = read.open_table(META).map_err(|error| self.error(error))?;
-        let Some(row) = table.get(PROMISE).map_err(|error| self.error(error))? else {
-            return Ok(None);
-        };
-        let decoded = Promise::decode(row.value());
-        let problem = || "what was signed last does not decode".to_owned();
-        let path = || self.path.clone();
-        decoded.map(Some).ok_or_else(|| StoreError::Promises { path: path(), problem: problem() })
+        let Some(row) = self.meta(PROMISE).map_err(|error| self.error(error))? else { return Ok(None) };
+        Promise::decode(&row)
+            .map(Some)
+            .ok_or_else(|| self.unknown_promises("what was signed last does not decode"))
     }
 
     /// Records what is about to be signed. It is on disk when this returns.
     pub(crate) fn put_promise(&self, promise: &Promise) -> Result<(), StoreError> {
-        let transaction = self.begin()?;
-        {
-            let mut table = transaction.open_table(META).map_err(|error| self.error(error))?;
-            table.insert(PROMISE, promise.encode().as_slice()).map_err(|error| self.error(error))?;
-        }
-        transaction.commit().map_err(|error| self.error(error))
+        self.put_meta(PROMISE, &promise.encode()).map_err(|error| self.error(error))
+    }
+
+    fn meta(&self, key: &[u8]) -> Result<Option<Vec<u8>>, redb::Error> {
+        let read = self.database.begin_read()?;
+        let table = read.open_table(META)?;
+        Ok(table.get(key)?.map(|row| row.value().to_vec()))
+    }
+
+    fn put_meta(&self, key: &[u8], value: &[u8]) -> Result<(), redb::Error> {
+        let transaction = self.database.begin_write()?;
+        transaction.open_table(META)?.insert(key, value)?;
+        Ok(transaction.commit()?)
     }
 
     /// The stored buckets of the state tree, in key order.
@@ -208,7 +205,7 @@ impl Store {
 }
 
 /// Creates the file if it is missing. redb would leave its mode to the umask.
-pub(crate) fn open_database(path: &Path, cache_bytes: usize) -> Result<Database, redb::DatabaseError> {
+fn open_database(path: &Path, cache_bytes: usize) -> Result<Database, redb::DatabaseError> {
     let file = quorate_base::files::options(quorate_base::files::Readers::Owner).read(true).open(path)?;
     quorate_base::files::sync_parent(path)?;
     Database::builder().set_cache_size(cache_bytes).create_with_backend(FileBackend::new(file))
