@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
+use quorate_client::Status;
 use quorate_core::report::{optional_text, text};
 use serde::Serialize;
 
@@ -97,26 +98,18 @@ pub struct Progress {
     pub errors: u64,
 }
 
-/// The counters of a node at one moment.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Usage {
-    pub(crate) node: u64,
-    pub(crate) memory_bytes: u64,
-    /// Since its process started.
-    pub(crate) written_bytes: u64,
-}
-
 impl Measurement {
     pub(crate) fn new(
         recording: Recording,
         duration: Duration,
-        before: &[(String, Option<Usage>)],
-        after: &[(String, Option<Usage>)],
+        before: &[(String, Option<Status>)],
+        after: &[(String, Option<Status>)],
     ) -> Self {
         let (calls, operations) = recording.done();
-        let node = |(endpoint, before): &(String, Option<Usage>)| {
-            let after = after.iter().find(|(other, _)| other == endpoint).and_then(|(_, usage)| *usage);
-            node_usage(endpoint, *before, after, operations)
+        let node = |(endpoint, before): &(String, Option<Status>)| {
+            let after =
+                after.iter().find(|(other, _)| other == endpoint).and_then(|(_, status)| status.as_ref());
+            node_usage(endpoint, before.as_ref(), after, operations)
         };
         Self {
             total: summary(&Tally { latencies_us: recording.latencies_us(), calls, operations }, duration),
@@ -175,16 +168,16 @@ fn per_second(count: u64, elapsed: Duration) -> u64 {
 }
 
 /// What a node wrote is unknown if it did not answer twice, or restarted in between.
-fn node_usage(endpoint: &str, before: Option<Usage>, after: Option<Usage>, operations: u64) -> NodeUsage {
+fn node_usage(endpoint: &str, before: Option<&Status>, after: Option<&Status>, operations: u64) -> NodeUsage {
     let written = before
         .zip(after)
-        .filter(|(before, after)| before.node == after.node)
+        .filter(|(before, after)| before.node_id == after.node_id)
         .and_then(|(before, after)| after.written_bytes.checked_sub(before.written_bytes));
     NodeUsage {
         endpoint: endpoint.to_owned(),
-        node: after.or(before).map(|usage| usage.node),
-        memory_bytes_before: before.map(|usage| usage.memory_bytes),
-        memory_bytes_after: after.map(|usage| usage.memory_bytes),
+        node: after.or(before).map(|status| status.node_id),
+        memory_bytes_before: before.map(|status| status.memory_bytes),
+        memory_bytes_after: after.map(|status| status.memory_bytes),
         written_bytes: written,
         written_bytes_per_operation: written.and_then(|bytes| bytes.checked_div(operations)),
     }

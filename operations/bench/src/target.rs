@@ -11,7 +11,7 @@ use quorate_client::{Client, Ledger, Status};
 use crate::config::Config;
 use crate::error::Error;
 use crate::loops;
-use crate::measurement::{Measurement, Progress, Usage};
+use crate::measurement::{Measurement, Progress};
 use crate::recording::{Recorder, Window};
 use crate::report::Report;
 use crate::schedule::Schedule;
@@ -86,9 +86,9 @@ impl<'a> Target<'a> {
         };
         let asking = async {
             tokio::time::sleep(window.from.saturating_sub(watch.elapsed())).await;
-            let before = usages(self.control).await;
+            let before = statuses(self.control).await;
             tokio::time::sleep(window.to.saturating_sub(watch.elapsed())).await;
-            (before, usages(self.control).await)
+            (before, statuses(self.control).await)
         };
         let (ran, (before, after)) = tokio::select! {
             both = async { tokio::join!(running, asking) } => both,
@@ -117,14 +117,9 @@ async fn report_progress(
     }
 }
 
-/// The counters of each node, by endpoint.
-async fn usages(client: &Client) -> Vec<(String, Option<Usage>)> {
-    let usage = |status: Status| Usage {
-        node: status.node_id,
-        memory_bytes: status.memory_bytes,
-        written_bytes: status.written_bytes,
-    };
-    client.status().await.into_iter().map(|(endpoint, status)| (endpoint, status.ok().map(usage))).collect()
+/// What each node reports, by endpoint.
+async fn statuses(client: &Client) -> Vec<(String, Option<Status>)> {
+    client.status().await.into_iter().map(|(endpoint, status)| (endpoint, status.ok())).collect()
 }
 
 /// The ledger alone, or this many that are named after it: `NAME-1` and so on.

@@ -19,8 +19,8 @@ fn note(recorder: &Recorder, began: u64, ended: u64, outcome: Result<u64, Failed
     recorder.note(Ended { kind: Kind::Write, began: at(began), ended: at(ended), outcome });
 }
 
-fn usage(node: u64, memory_bytes: u64, written_bytes: u64) -> Option<Usage> {
-    Some(Usage { node, memory_bytes, written_bytes })
+fn usage(node_id: u64, memory_bytes: u64, written_bytes: u64) -> Option<Status> {
+    Some(Status { node_id, memory_bytes, written_bytes, ..Status::default() })
 }
 
 fn measure(recording: Recording) -> Measurement {
