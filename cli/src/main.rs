@@ -32,7 +32,6 @@ mod attached;
 mod cli;
 #[cfg(not(feature = "server"))]
 mod client_only;
-mod clock_skew;
 mod commands;
 mod confirm;
 mod copy;
@@ -43,9 +42,7 @@ mod membership;
 mod offline;
 mod output;
 mod process;
-mod renewal;
 mod session;
-mod termination;
 mod verbose;
 
 use std::process::ExitCode;
@@ -58,11 +55,11 @@ use crate::error::CliError;
 use crate::output::json::Failure;
 
 fn main() -> ExitCode {
-    let prepared = termination::prepare();
+    let prepared = process::prepare();
     let cli = Cli::from_process().unwrap_or_else(|error| cli::refuse(&error));
     let output = cli.global.output();
     let ended = prepared.and_then(|()| cli.run());
-    termination::yield_to_signal();
+    process::yield_to_signal();
     // An error must remain the last line of stderr.
     verbose::log("finished");
     let exit = ended.unwrap_or_else(|error| {

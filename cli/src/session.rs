@@ -1,25 +1,28 @@
-//! A connected client, set up from flags, variables and the context.
+//! A connected client, set up from flags, variables and the context. It keeps a login alive while a command runs, and explains
+//! failures that a certificate, an expired login or this machine's clock has caused.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_admin::backup::Archives;
 use quorate_archive_s3::Location;
+use quorate_base::time::{clock, rfc3339_secs};
 use quorate_client::{
     ApiKey, Changes, Client, ClientBuilder, ConnectionFault, Error, Ledger, LogIndex, ReadOptions, TrustStore,
 };
 use quorate_context::identity::identify;
+use quorate_context::login::{Expired, LoginError, Renewal};
 use quorate_context::{CallOptions, Context};
 use quorate_core::name::LedgerName;
+use quorate_core::position::Micros;
 use quorate_notary::Notary;
 use quorate_trail::Trail;
 
 use crate::args::{ArchiveArgs, Global};
 use crate::error::CliError;
-use crate::output::Output;
 use crate::output::notary::Reporter;
-use crate::renewal::{explain_expiry, stay_logged_in};
-use crate::{clock_skew, evidence, offline, process, verbose};
+use crate::output::{Output, time};
+use crate::{evidence, offline, process, verbose};
 
 /// How often an idle command lets its client check for membership changes. The client itself asks at most once a minute.
 const MEMBERSHIP_INTERVAL: Duration = Duration::from_secs(15);
@@ -90,7 +93,7 @@ where
     let ended = process::block_on(async {
         let session = Session::open_as(global, key, archives).await?;
         let ended = match command(&session).await {
-            Err(error) => Err(clock_skew::explain(&session.client, error).await),
+            Err(error) => Err(explain_clock(&session.client, error).await),
             done => done,
         };
         changes = session.client.changes();
@@ -318,9 +321,94 @@ pub(crate) fn client_builder(global: &Global, settings: &Context) -> Result<Clie
     })?)
 }
 
+/// Renews the login in use if that is due, and again whenever it is until the runtime ends.
+///
+/// A failed renewal does not stop the command, because the login may still be valid or the ledger public.
+pub(crate) async fn stay_logged_in(global: &Global, builder: &ClientBuilder) -> Result<(), CliError> {
+    if let Some(renewal) = Renewal::of(&global.settings()?, clock::now) {
+        let client = builder.clone().build()?;
+        // Other failures are saved with the login, and reported once it has expired.
+        if let Err(error @ LoginError::Foreign(_)) = renewal.renew_if_due(&client).await {
+            global.output().warn(&format!("the login will not be renewed: {error}"));
+        }
+        tokio::spawn(renewal.keep_alive(client));
+    }
+    Ok(())
+}
+
+/// Replaces the advice to get an API key if the cause is a login that has expired.
+fn explain_expiry(global: &Global, error: CliError) -> CliError {
+    if error.reason() != "unauthenticated" {
+        return error;
+    }
+    let Some(renewal) = global.settings().ok().and_then(|settings| Renewal::of(&settings, clock::now)) else {
+        return error;
+    };
+    let next =
+        "log in again with `quorate login`; a job whose token has expired needs a new one from its CI system"
+            .to_owned();
+    let (message, done) = match renewal.expired() {
+        Some(Expired { at, problem }) => (
+            format!("the login expired at {}", time::rfc3339_secs(at.as_secs())),
+            format!(
+                "it could not be renewed: {}",
+                problem.as_deref().unwrap_or("the renewal had not finished")
+            ),
+        ),
+        None => (
+            "the cluster no longer accepts this login".to_owned(),
+            "it was revoked, or has just expired".to_owned(),
+        ),
+    };
+    let source = match error {
+        _ if error.client_alone().is_some() => Error::denied("unauthenticated", &message).into(),
+        // It says how much of the work was done.
+        partly => partly,
+    };
+    CliError::Partly { source: Box::new(source), done, next }
+}
+
+/// Clocks that differ by less are no reason for a failure.
+const SUSPICIOUS_S: u64 = 10;
+
+/// Says how far this machine's clock is off, if a write was refused because the time that it carries does not fit the cluster's.
+async fn explain_clock(client: &Client, error: CliError) -> CliError {
+    if !error.client_alone().is_some_and(Error::is_about_clock) {
+        return error;
+    }
+    // The leader's clock dates the blocks.
+    let mut statuses = client.status().await.into_iter().filter_map(|(_, status)| status.ok());
+    match statuses.find(|status| status.node_id == status.leader) {
+        Some(leader) => with_difference(error, Micros::new(leader.time)),
+        None => error,
+    }
+}
+
+/// Replaces the node's message, which has only times that the user never gave.
+fn with_difference(error: CliError, theirs: Micros) -> CliError {
+    let Some(difference) = compare(clock::now().as_secs(), theirs.as_secs()) else { return error };
+    let message = format!("nothing was written: {difference}");
+    CliError::Explained { next: error.exit().1, error: Box::new(error), message }
+}
+
+fn compare(ours: u64, theirs: u64) -> Option<String> {
+    let off = Some(ours.abs_diff(theirs)).filter(|off| *off >= SUSPICIOUS_S)?;
+    let off = match off {
+        0..120 => format!("{off} s"),
+        120..7_200 => format!("{} min", off / 60),
+        7_200..172_800 => format!("{} h", off / 3_600),
+        _ => format!("{} days", off / 86_400),
+    };
+    let side = if ours < theirs { "behind" } else { "ahead of" };
+    let [ours, theirs] = [ours, theirs].map(rfc3339_secs);
+    Some(format!(
+        "the clock of this machine is {off} {side} that of the cluster: it shows {ours}, the cluster's {theirs}"
+    ))
+}
+
 #[cfg(test)]
 mod tests {
-    use quorate_client::Outcome;
+    use quorate_client::{Outcome, Rejection};
 
     use super::*;
 
@@ -346,5 +434,41 @@ mod tests {
         assert!(cause(ConnectionFault::Ended).contains("own/operator.crt"));
         assert_eq!(cause(ConnectionFault::CertificateExpired), "");
         assert_eq!(refused_certificate(ConnectionFault::Ended, &Context::default()), None);
+    }
+
+    #[test]
+    fn a_wrong_clock_is_named_instead_of_times_that_nobody_gave() {
+        let field = || "not_after".to_owned();
+        let rejection = Rejection {
+            reason: "too_late".into(),
+            message: String::new(),
+            field: field(),
+            precondition: None,
+        };
+        let early = Error::InvalidArgument { field: field(), message: "too far ahead".into() };
+        for (error, code) in [(Error::Rejected(Box::new(rejection)), 1), (early.clone(), 2)] {
+            assert!(error.is_about_clock());
+            let error = with_difference(error.into(), Micros::new(1_700_000_000_000_000));
+            let (exit, next) = error.exit();
+            assert!(error.full_message().contains("clock of this machine"), "{}", error.full_message());
+            assert!(error.full_message().contains("the cluster's 2023-11-14T22:13:20Z"));
+            assert_eq!(exit.code(), code);
+            assert!(next.unwrap().contains("quorate doctor"));
+        }
+        assert_eq!(with_difference(early.into(), clock::now()).full_message(), "not_after: too far ahead");
+    }
+
+    #[test]
+    fn clocks_that_differ_are_told_apart() {
+        let now = 1_700_000_000;
+        assert_eq!(compare(now, now + 9), None);
+        assert_eq!(
+            compare(now, now + 3_600).unwrap(),
+            "the clock of this machine is 60 min behind that of the cluster: it shows 2023-11-14T22:13:20Z, the \
+             cluster's 2023-11-14T23:13:20Z"
+        );
+        for (ahead, text) in [(10, "10 s ahead"), (86_400, "24 h ahead"), (800_000, "9 days ahead")] {
+            assert!(compare(now + ahead, now).unwrap().contains(text), "{ahead}");
+        }
     }
 }

@@ -3,13 +3,21 @@
 //! Contract: a flag goes before its variable, and both go before the context. What is set in none of them is an error that
 //! names all three, except where `--help` shows a default. Endpoints that are given together with the policy or the authority of
 //! another cluster take no identity and no policy from the context.
+//!
+//! Resolves options that compete, by whether they came from a flag or from a variable.
+//!
+//! Hides empty environment variables from clap, which would take them for empty flags.
+//!
+//! The variables that must not count as unset are refused where they are used ([`Global`](super::Global)), so that they do
+//! not stop commands that have no use for them.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::builder::{OsStringValueParser, TypedValueParser as _};
-use quorate_context::variables::{self, DEFAULT_LEDGER};
+use clap::{Arg, Command};
+use quorate_context::variables::{self, DEFAULT_LEDGER, Variable};
 use quorate_context::{Context, Overrides, parse_nonzero_duration, path_in_list, policy_files};
 use quorate_core::name::{LedgerName, NameError};
 use quorate_core::policy::{Policy, PolicyFileError};
@@ -276,9 +284,52 @@ impl Global {
     }
 }
 
+impl Global {
+    /// Notes which options were typed, and lets `--api-key-file` replace a certificate that only a variable names.
+    pub(crate) fn note_flags(&mut self, flags: BTreeSet<String>) {
+        self.flags = flags;
+        if self.has_flag("api-key-file") && !self.has_certificate_flag() {
+            (self.cert, self.cert_key) = (None, None);
+        }
+    }
+
+    /// Whether the option with this long name was typed, and not taken from its variable.
+    pub(crate) fn has_flag(&self, name: &str) -> bool {
+        self.flags.contains(name)
+    }
+
+    fn has_certificate_flag(&self) -> bool {
+        self.has_flag("cert") || self.has_flag("cert-key")
+    }
+
+    /// Refuses flags, or else variables, that leave in doubt who is calling.
+    pub(crate) fn check_one_identity(&self) -> Result<(), CliError> {
+        if self.has_flag("api-key-file") && self.has_certificate_flag() {
+            return Err(CliError::usage(
+                "--api-key-file and --cert each say who is calling",
+                "give only one of them",
+            ));
+        }
+        if !self.has_flag("api-key-file") && !self.has_certificate_flag() {
+            quorate_context::variables::check_identity()?;
+        }
+        Ok(())
+    }
+}
+
+/// Detaches the variables for which `is_empty` returns true from the arguments of a command and of its subcommands.
+pub(crate) fn without_empty_variables(command: Command, is_empty: &impl Fn(Variable) -> bool) -> Command {
+    let detach = |argument: Arg| {
+        let variable = argument.get_env().and_then(|name| Variable::named(name.to_str()?));
+        if variable.is_some_and(is_empty) { argument.env(None) } else { argument }
+    };
+    command.mut_args(detach).mut_subcommands(|subcommand| without_empty_variables(subcommand, is_empty))
+}
+
 #[cfg(test)]
 mod tests {
     use clap::Parser as _;
+    use quorate_context::variables::{LEDGER, SIGNER};
 
     use super::*;
 
@@ -362,5 +413,16 @@ mod tests {
         let given = parse(&["--endpoints", "", "--policy", ""]).overrides().over(base);
         assert!(given.endpoints.is_empty());
         assert_eq!(given.policy, [PathBuf::new()]);
+    }
+
+    #[test]
+    fn only_empty_variables_are_detached_at_any_depth() {
+        let inner = Command::new("inner")
+            .arg(Arg::new("signer").long("signer").env(SIGNER.name))
+            .arg(Arg::new("ledger").long("ledger").env(LEDGER.name));
+        let command = Command::new("top").subcommand(Command::new("outer").subcommand(inner));
+        let command = without_empty_variables(command, &|variable| variable == SIGNER);
+        let inner = command.find_subcommand("outer").unwrap().find_subcommand("inner").unwrap();
+        assert_eq!(inner.get_arguments().filter_map(Arg::get_env).collect::<Vec<_>>(), [LEDGER.name]);
     }
 }

@@ -1,23 +1,24 @@
 //! `quorate access`: who may do what.
 
-use std::path::PathBuf;
-
-use clap::Subcommand;
-use quorate_admin::access::{AccessReport, grants_of, warnings};
-use quorate_core::system::access::ANONYMOUS;
-
-use crate::args::{Global, IfNotExists};
-use crate::error::{CliError, Exit};
-use crate::session::online;
-
 mod changes;
-mod close;
 mod grants;
 mod issuer;
 mod keys;
 mod list;
 mod logins;
 
+use std::path::PathBuf;
+
+use clap::Subcommand;
+use quorate_admin::access::{AccessReport, Lockout, grants_of, set_closed, warnings};
+use quorate_base::time::clock;
+use quorate_client::Access;
+use quorate_core::system::access::ANONYMOUS;
+
+use crate::args::{Global, IfNotExists};
+use crate::confirm::ask_yes;
+use crate::error::{CliError, Exit};
+use crate::session::{Session, online};
 use grants::{GrantArgs, RevokeArgs};
 use keys::KeyArgs;
 
@@ -132,8 +133,8 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> 
             Command::Revoke(args) => grants::revoke(session, global, args).await?,
             Command::Changes(args) => return changes::run(session, args).await,
             Command::Logins(args) => return logins::run(session, args).await,
-            Command::Close { yes } => close::close(session, *yes).await?,
-            Command::Open => close::open(session).await?,
+            Command::Close { yes } => close(session, *yes).await?,
+            Command::Open => open(session).await?,
             Command::Issuer(command) => return issuer::run(session, command).await,
             Command::List | Command::Certificate { .. } => session.client.list_access().await?,
         };
@@ -147,4 +148,31 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> 
         let report = AccessReport::of(&access, &hardening.unwrap_or_default());
         session.output.result("access", &report, list::table)
     })
+}
+
+/// Closes the cluster, after showing who would be shut out.
+async fn close(session: &Session, yes: bool) -> Result<Access, CliError> {
+    let now = session.client.list_access().await?;
+    if now.closed {
+        session.output.hint("access control is already enabled");
+        return Ok(now);
+    }
+    session.output.warn_all(Lockout::preview(&session.client, &now, clock::now()).await.warnings());
+    let question = "Each node reports only the callers since its last start. Enable access control?";
+    if !yes && !ask_yes(session.output, question)? {
+        return Err(CliError::usage("nothing was changed", "--yes enables access control without asking"));
+    }
+    let closed = set_closed(&session.client, true).await?;
+    session.output.hint(
+        "access control is enabled: only known principals are served; `quorate access open` disables it",
+    );
+    Ok(closed)
+}
+
+async fn open(session: &Session) -> Result<Access, CliError> {
+    let opened = set_closed(&session.client, false).await?;
+    session.output.warn(
+        "access control is disabled: any client that can reach the cluster can read and write every ledger",
+    );
+    Ok(opened)
 }

@@ -1,19 +1,20 @@
 //! `quorate attest`: stores in-toto attestations.
-
-mod registry;
+//!
+//! Collects the attachments of an image that may be stored, and reports the others.
 
 use std::path::PathBuf;
 
-use quorate_sigstore::{AttestationReport, Attestations, Document, read_public_key};
+use quorate_notary::{Attachment, RegistryImage};
+use quorate_sigstore::{
+    Attestation, AttestationReport, Attestations, Document, Error, PublicKey, read_public_key,
+};
 use serde::Serialize;
 
-use self::registry::{Selection, Skipped};
 use crate::args::{Global, LogArgs, in_file, read_file};
-use crate::attached::image_in;
+use crate::attached::{self, image_in};
 use crate::error::{CliError, Exit};
-use crate::output::sigstore;
-use crate::output::text;
-use crate::session::online;
+use crate::output::{sigstore, text};
+use crate::session::{Session, online};
 
 const NO_KEYS: &str = "give the signer's public key with --key, or use a principal that may read the log";
 
@@ -119,4 +120,78 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         }
         Ok(exit)
     })
+}
+
+/// An attachment that is not stored.
+#[derive(Debug, Serialize)]
+struct Skipped {
+    image: String,
+    attachment: String,
+    reason: String,
+}
+
+#[derive(Default)]
+struct Selection {
+    attestations: Vec<Attestation>,
+    skipped: Vec<Skipped>,
+    /// Whether a failure of a registry or a limit may have hidden an attestation.
+    is_incomplete: bool,
+}
+
+impl Selection {
+    /// Fails if the image has no attestation that may be stored.
+    async fn add_image(
+        &mut self,
+        session: &Session,
+        store: &Attestations,
+        image: &RegistryImage,
+        keys: &[PublicKey],
+    ) -> Result<(), CliError> {
+        let found = attached::fetch(session, image).await?;
+        let mut skipped: Vec<_> = found.unread.into_iter().map(|it| (it.origin, it.reason)).collect();
+        let mut has_any = false;
+        for Attachment { origin, media_type, bytes, annotations, .. } in found.documents {
+            let document = Document::from_layer(&media_type, &bytes, &annotations);
+            match async { store.verify_attached(document?, &found.subjects, keys).await }.await {
+                Ok(attestation) => {
+                    has_any = true;
+                    if self.attestations.iter().all(|it| it.sha256 != attestation.sha256) {
+                        self.attestations.push(attestation);
+                    }
+                }
+                // Only a failure of the cluster stops the others.
+                Err(Error::Client(error)) => return Err(error.into()),
+                Err(error) => {
+                    attached::warn_skipped(session, image, &origin, &error.to_string());
+                    skipped.push((origin, error.to_string()));
+                }
+            }
+        }
+        if !has_any {
+            return Err(nothing_to_store(image, found.is_incomplete, skipped.is_empty()));
+        }
+        self.is_incomplete |= found.is_incomplete;
+        let describe = |(attachment, reason)| Skipped { image: image.to_string(), attachment, reason };
+        self.skipped.extend(skipped.into_iter().map(describe));
+        Ok(())
+    }
+}
+
+fn nothing_to_store(image: &RegistryImage, is_incomplete: bool, has_no_attachments: bool) -> CliError {
+    if is_incomplete {
+        let message = format!("the attachments of {image} could not be read, so nothing was stored");
+        CliError::failed(message, "correct the cause in the warnings, and try again")
+    } else if has_no_attachments {
+        let message = format!("{image} has no signatures or attestations, so nothing was stored");
+        CliError::not_found(
+            message,
+            "check that they were pushed or copied to the same repository as the image",
+        )
+    } else {
+        let message = format!("{image} has no attestation of an accepted signer, so nothing was stored");
+        CliError::unverified(
+            message,
+            "register the signer with `quorate sigstore allow`, or give its public key with --key",
+        )
+    }
 }

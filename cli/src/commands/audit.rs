@@ -11,11 +11,13 @@ use std::time::Duration;
 use futures::future::Either;
 use quorate_audit::{
     AuditError, AuditedLedger, Bounds, Event, FollowError, Service, ServiceConfig, ServiceError,
-    SigstoreConfig, Succession, SuccessionError, WitnessConfig, all_ledgers, carry_over, trail_ledgers,
+    SigstoreConfig, Succession, SuccessionError, WitnessConfig, all_ledgers, carry_over, ensure_witness_key,
+    trail_ledgers,
 };
 use quorate_client::files::{create_directory, write_atomically};
 use quorate_context::policy_files;
 use quorate_core::name::{ClusterOrigin, LedgerName};
+use serde::Serialize;
 
 use crate::args::{ArchiveArgs, Global, parse_nonzero_duration};
 use crate::error::{CliError, Exit};
@@ -23,8 +25,6 @@ use crate::evidence;
 use crate::output::{Output, Table, json};
 use crate::process::StopSignal;
 use crate::session::{Session, online, reading};
-
-mod key;
 
 /// Recompute ledgers from their entries, and compare them with what the nodes signed
 #[derive(Debug, clap::Args)]
@@ -126,12 +126,12 @@ pub(crate) struct Args {
 #[derive(Debug, clap::Subcommand)]
 enum Command {
     /// Generate the key with which the auditor cosigns checkpoints, and print its public key
-    Key(key::Args),
+    Key(KeyArgs),
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     match &args.command {
-        Some(Command::Key(args)) => key::run(global, args),
+        Some(Command::Key(args)) => ensure_key(global, args),
         None if args.read_archives => {
             reading(global, &args.archive, async |session| audit(global, session, args).await)
         }
@@ -318,4 +318,31 @@ fn failed(global: &Global, name: &LedgerName, error: FollowError) -> CliError {
         Err(error) => format!("the finding cannot be saved: {}; keep this message", error.full_message()),
     };
     CliError::unverified(finding, next)
+}
+
+#[derive(Debug, clap::Args)]
+struct KeyArgs {
+    /// Directory for the auditor's state
+    #[arg(long, value_name = "DIR")]
+    dir: PathBuf,
+
+    /// Name of the witness, such as auditor.example/one
+    #[arg(long, value_name = "NAME")]
+    name: String,
+}
+
+/// The document `witness_key`.
+#[derive(Debug, Serialize)]
+struct Document {
+    name: String,
+    vkey: String,
+}
+
+/// Makes a key, or shows the one that is there.
+fn ensure_key(global: &Global, args: &KeyArgs) -> Result<Exit, CliError> {
+    let key = ensure_witness_key(&args.dir, &args.name)?;
+    let document = Document { name: args.name.clone(), vkey: key.verifier().to_string() };
+    global.output().result("witness_key", &document, |key| format!("{}\n", key.vkey))?;
+    global.output().hint("add it to policies as: witness NAME VKEY");
+    Ok(Exit::Done)
 }

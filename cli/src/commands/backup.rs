@@ -12,7 +12,6 @@ mod accept;
 mod create;
 pub(crate) mod destination;
 mod export;
-mod follow;
 mod reconcile;
 #[cfg(feature = "server")]
 mod restore;

@@ -18,14 +18,12 @@ use crate::output::time;
 use crate::session::{Session, client_builder, online};
 
 mod args;
-mod live;
 mod report;
-mod sweep;
 #[cfg(test)]
 mod tests;
 
 use args::{SweepArgs, WorkloadArgs};
-use sweep::Sweep;
+use report::Sweep;
 
 /// Measure the throughput and latency of a cluster
 #[derive(Debug, Subcommand)]
@@ -59,7 +57,7 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> 
 async fn one(global: &Global, session: &Session, args: &WorkloadArgs) -> Result<Exit, CliError> {
     let config = args.config(&session.ledger_name, session.verify)?;
     let target = prepare(global, session, args, &config).await?;
-    let run = target.run(&config, live::printer(session.output, config.warm_up)).await?;
+    let run = target.run(&config, report::printer(session.output, config.warm_up)).await?;
     session.output.result("bench", &run, report::table)?;
     Ok(conclude(session, &run.measurement))
 }
@@ -81,7 +79,7 @@ async fn sweep(global: &Global, session: &Session, args: &SweepArgs) -> Result<E
     let mut worst = Exit::Done;
     for (number, config) in configs.iter().enumerate() {
         session.output.hint(&format!("run {} of {}", number + 1, configs.len()));
-        let run = target.run(config, live::printer(session.output, config.warm_up)).await?;
+        let run = target.run(config, report::printer(session.output, config.warm_up)).await?;
         // Here, a larger exit code is a worse one.
         worst = std::cmp::max_by_key(worst, conclude(session, &run.measurement), |exit| exit.code());
         sweep.runs.push(run);

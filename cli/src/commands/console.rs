@@ -13,8 +13,7 @@ use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::output::text;
 use crate::process::{StopSignal, block_on};
-use crate::renewal::stay_logged_in;
-use crate::session::{client_builder, online};
+use crate::session::{client_builder, online, stay_logged_in};
 
 /// Check artifacts, browse ledgers and monitor the cluster in a web browser
 #[derive(Debug, clap::Args)]

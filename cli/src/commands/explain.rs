@@ -1,18 +1,21 @@
 //! `quorate explain`: why a gate refuses or allows an artifact, and what would lift a refusal.
+//!
+//! Expands a version range to the versions that the ledger knows, because a verdict is always about one version.
+
+mod layout;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
 
 use quorate_gate::Gate;
-use quorate_notary::{PackageRange, Requirements};
+use quorate_notary::{Artifacts, PackageRange, Requirements, Source};
 
 use crate::args::{Global, hash_named};
+use crate::copy::LocalCopy;
 use crate::error::{CliError, Exit};
 use crate::gate::{check_settings, policy};
-use crate::session::online;
-
-mod layout;
-mod ranges;
+use crate::output::text;
+use crate::session::{Session, online};
 
 /// Show why a gate refuses or allows an artifact, and how to lift a refusal
 #[derive(Debug, clap::Args)]
@@ -52,7 +55,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         session.client.ledger(gate.ledger()).require_unrotated().await?;
         // `hash_named` reports an invalid range.
         let artifacts = match PackageRange::parse(&args.artifact.to_string_lossy()) {
-            Ok(Some(range)) => ranges::known_versions(&session.for_ledger(gate.ledger()), &range).await?,
+            Ok(Some(range)) => known_versions(&session.for_ledger(gate.ledger()), &range).await?,
             _ => hash_named(&args.artifact, &args.exclude, session.output).await?,
         };
         let mut explanation = gate.explain(&artifacts, &args.artifact.to_string_lossy()).await?;
@@ -62,6 +65,34 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         session.output.hint_proof(explanation.certified.as_deref());
         Ok(Exit::Done)
     })
+}
+
+const MAX_VERSIONS: usize = 20;
+
+/// The versions in the range that are notarized or listed in an SBOM.
+async fn known_versions(session: &Session, range: &PackageRange) -> Result<Artifacts, CliError> {
+    let mut packages =
+        LocalCopy::default().artifacts(session).await?.similar(&[range.package().name()]).await?;
+    packages.retain(|package| range.coverage(package).is_covered());
+    if packages.is_empty() {
+        let package = text::shell_word(&range.package().to_string());
+        return Err(CliError::not_found(
+            format!(
+                "no version in {range} is notarized or listed in an SBOM of the ledger {}",
+                session.ledger_name
+            ),
+            format!(
+                "explain one version, or list the package's advisories with `quorate advisory list {package}`"
+            ),
+        ));
+    }
+    if packages.len() > MAX_VERSIONS {
+        let total = text::count(packages.len(), "version");
+        session.output.warn(&format!(
+            "only {MAX_VERSIONS} of {total} are explained; `quorate impact` covers all of them"
+        ));
+    }
+    Ok(Artifacts::hash(Vec::from_iter(packages.into_iter().take(MAX_VERSIONS).map(Source::Package))).await?)
 }
 
 #[cfg(test)]

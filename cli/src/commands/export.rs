@@ -11,9 +11,8 @@ use crate::args::{ArchiveArgs, Global, OutputFormat, TimeRangeArgs};
 use crate::error::{CliError, Exit};
 use crate::membership;
 use crate::output::{range, text};
-use crate::process::StopSignal;
+use crate::process::{StopSignal, on_termination};
 use crate::session::{Session, reading};
-use crate::termination::on_termination;
 
 /// Export a time range of a ledger or a trail with a proof, for an auditor
 #[derive(Debug, clap::Args)]

@@ -15,8 +15,7 @@ use crate::error::{CliError, Exit};
 use crate::gate::{check_settings, results_directory};
 use crate::output::json;
 use crate::process::{StopSignal, block_on, raise_open_file_limit};
-use crate::renewal::stay_logged_in;
-use crate::session::trusting_builder;
+use crate::session::{stay_logged_in, trusting_builder};
 
 /// Serve a log for cosign, a JSON API, the console and Kubernetes admission control
 #[derive(Debug, clap::Args)]

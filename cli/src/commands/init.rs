@@ -14,8 +14,7 @@ use quorate_config::provision::{CONFIG_FILE, OPERATOR, Plan, RECOVERY, provision
 use crate::args::{Global, IfNotExists, NodesArgs};
 use crate::error::{CliError, Exit};
 use crate::output::text::shell_word;
-use crate::process::program;
-use crate::termination::uninterrupted;
+use crate::process::{program, uninterrupted};
 
 /// Generate the keys, certificates and configuration files for a new cluster
 #[derive(Debug, clap::Args)]

@@ -9,18 +9,18 @@ use quorate_base::time::clock;
 use quorate_client::files::{check_room, create_directory, read_text};
 use quorate_client::{ApiKey, Hash};
 use quorate_context::identity::{keep, key_in_use, parse};
-use quorate_context::login::TokenLogin;
+use quorate_context::login::{Confirmation, TokenLogin, providers};
 use quorate_context::{Account, Context, Contexts, contexts_file, variables};
+use quorate_core::system::login::Provider;
 use serde::Serialize;
 use zeroize::Zeroizing;
-
-mod people;
 
 use super::context::checked;
 use crate::args::Global;
 use crate::error::{CliError, Exit};
-use crate::output::{text, time};
-use crate::session::online_as;
+use crate::output::{Output, text, time};
+use crate::process::block_on;
+use crate::session::{online_as, trusting_builder};
 
 /// Log in through an identity provider, or save an API key in the context
 #[derive(Debug, clap::Args)]
@@ -170,7 +170,7 @@ fn method(global: &Global, args: &Args, contexts: &Path) -> Result<Method, CliEr
             ));
         }
     }
-    people::log_in(global, issuer.as_deref(), contexts)?.map_or_else(typed, |login| Ok(Method::Token(login)))
+    log_in(global, issuer.as_deref(), contexts)?.map_or_else(typed, |login| Ok(Method::Token(login)))
 }
 
 pub(crate) fn logout(global: &Global, _: &LogoutArgs) -> Result<Exit, CliError> {
@@ -233,6 +233,42 @@ fn document(owner: &Account, (id, cluster): (Hash, String), context: String, fil
         may: owner.grants.iter().map(|grant| GrantReport::of_record(grant).text()).collect(),
         context,
         api_key_file: file.display().to_string(),
+    }
+}
+
+/// Gets a token through the device flow. Returns `None` if the cluster has no provider for people, and none was named.
+fn log_in(global: &Global, name: Option<&str>, contexts: &Path) -> Result<Option<TokenLogin>, CliError> {
+    block_on(async {
+        let (builder, _) = trusting_builder(global, &global.settings()?)?;
+        let client = builder.api_key(ApiKey::generate()?).build()?;
+        let Some(provider) = select(providers(&client).await?, name)? else { return Ok(None) };
+        // The login cannot go on without it, so --quiet does not hide it.
+        let show = |Confirmation { url, code }: &Confirmation| {
+            Output::new(global.output.documents(), false)
+                .hint(&format!("To log in, open {url} and confirm the code {code}"));
+        };
+        Ok(Some(TokenLogin::from_provider(&provider, contexts, show).await?))
+    })
+}
+
+fn select(mut providers: Vec<Provider>, name: Option<&str>) -> Result<Option<Provider>, CliError> {
+    let names = providers.iter().map(|provider| provider.name.as_str()).collect::<Vec<_>>().join(", ");
+    let next = match providers.is_empty() {
+        true => "an administrator adds one with `quorate access issuer add --client-id`".to_owned(),
+        false => format!("give --issuer with one of these names: {names}"),
+    };
+    match name {
+        Some(name) => match providers.into_iter().find(|provider| provider.name == name) {
+            None => Err(CliError::usage(
+                format!("this cluster has no identity provider for people named {name}"),
+                next,
+            )),
+            found => Ok(found),
+        },
+        None if providers.len() > 1 => {
+            Err(CliError::usage("this cluster has several identity providers", next))
+        }
+        None => Ok(providers.pop()),
     }
 }
 

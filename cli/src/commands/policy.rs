@@ -1,22 +1,24 @@
 //! `quorate policy`: whose signatures this machine requires, and what that guarantees.
 
+mod membership;
+
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use clap::Subcommand;
-use quorate_admin::policy::{Report, of_ledger, of_trail};
-use quorate_client::{Hash, Policy};
-use quorate_context::policy_files;
+use quorate_admin::access::ClientKey;
+use quorate_admin::policy::{Report, administrators, of_ledger, of_trail};
+use quorate_client::files::{publish, read_text};
+use quorate_client::{CheckpointOptions, Client, Hash, MemoryTrust, Policy};
+use quorate_context::public::{PublicLedger, certificates_in};
+use quorate_context::{ContextError, policy_files};
 use quorate_trail::names;
 use serde::Serialize;
 
 use crate::args::{Global, IfNotExists};
 use crate::error::{CliError, Exit};
 use crate::output::{Table, text};
-use crate::session::online;
-
-mod follow;
-mod membership;
-mod publish;
+use crate::session::{Session, online, trusting_builder};
 
 /// Show or export the trust policy
 #[derive(Debug, Subcommand)]
@@ -114,7 +116,7 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> 
         }
         Command::Membership { paths } => membership::run(global, paths),
         Command::Publish { out, keep_policy, if_not_exists } => {
-            publish::run(global, out, *keep_policy, *if_not_exists)
+            publish_settings(global, out, *keep_policy, *if_not_exists)
         }
         Command::Export { out: None, if_not_exists, .. } if if_not_exists.is_set() => {
             Err(CliError::usage("--if-not-exists needs a file to check", "add --out FILE"))
@@ -134,9 +136,7 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> 
                         return export(existing);
                     }
                     let policy = match follow {
-                        true => {
-                            follow::current_policy(global, session, *accept_weaker, *if_not_exists).await?
-                        }
+                        true => current_policy(global, session, *accept_weaker, *if_not_exists).await?,
                         false => Policy::clone(&*session.ledger.policy().await?),
                     };
                     export(match is_trail {
@@ -214,6 +214,133 @@ fn spoken(hash: &Hash) -> String {
     let groups: Vec<&str> = (0..hex.len()).step_by(4).filter_map(|start| hex.get(start..start + 4)).collect();
     let lines: Vec<String> = groups.chunks(8).map(|line| text::line(&line.join(" "))).collect();
     lines.join("\n")
+}
+
+/// `quorate policy export --follow`: the policy for the current members and administrators.
+async fn current_policy(
+    global: &Global,
+    session: &Session,
+    accept_weaker: bool,
+    if_not_exists: IfNotExists,
+) -> Result<Policy, CliError> {
+    let settings = global.settings()?;
+    let client: Client = match accept_weaker {
+        true => trusting_builder(global, &settings)?.0.accept_weaker_sets().build()?,
+        false => session.client.clone(),
+    };
+    if if_not_exists.is_set() {
+        // If no node responds, a client keeps the policy that it has, and an outdated file would seem current.
+        client.ledger(&session.ledger_name).single_ledger().checkpoint(CheckpointOptions::latest()).await?;
+    }
+    let policy = client.ledger(&session.ledger_name).policy().await?;
+    if accept_weaker {
+        let members: Vec<_> =
+            policy.replicas(client.cluster()).map(|replica| replica.name().to_string()).collect();
+        session.output.warn(&format!(
+            "this policy requires {} of {}: use it only if these are the intended members",
+            policy.threshold(),
+            members.join(", ")
+        ));
+    }
+    // The client has already reported a certificate that it cannot use.
+    let certificate = settings.cert.and_then(|path| ClientKey::read(&path).ok());
+    let administrators =
+        administrators(&client, certificate.as_ref(), |why| session.output.warn(why)).await?;
+    client.flush().await?;
+    Ok(policy.with_administrators(administrators))
+}
+
+/// The document `policy_published`.
+#[derive(Debug, Serialize)]
+struct Document {
+    ledger: String,
+    fingerprint: String,
+    file: String,
+}
+
+/// `quorate policy publish`: the settings of a public ledger as one file.
+fn publish_settings(
+    global: &Global,
+    out: &Path,
+    keep_policy: bool,
+    if_not_exists: IfNotExists,
+) -> Result<Exit, CliError> {
+    let settings = global.settings()?;
+    let cacert = certificates_in(&read_text(settings.cacert.as_ref().ok_or(ContextError::NoCaCertificate)?)?);
+    online(global, async |session| {
+        let ledger = &session.ledger_name;
+        session.ledger.require_unrotated().await?;
+        if if_not_exists.is_set() {
+            // If no node responds, a client keeps the policy that it has, and an outdated file would seem current.
+            session.ledger.checkpoint(CheckpointOptions::latest()).await?;
+        }
+        let policy = of_ledger(&*session.ledger.policy().await?, ledger)?;
+        let policy = match (keep_policy || out.is_file()).then(|| published_policy(out)) {
+            Some(published) if keep_policy => published?,
+            Some(Ok(published))
+                if !if_not_exists.is_set() && published.fingerprint() != policy.fingerprint() =>
+            {
+                session.output.warn(
+                    "the file gets another policy, so readers need the new fingerprint; --keep-policy would have kept the old one",
+                );
+                policy
+            }
+            _ => policy,
+        };
+        let public = settings
+            .anonymous_builder()?
+            .policy(policy.clone())
+            .trust(Arc::new(MemoryTrust::new()))
+            .build()?;
+        match public.ledger(ledger).single_ledger().checkpoint(CheckpointOptions::latest()).await {
+            Err(error) if error.denial().is_some() => {
+                let next = format!(
+                    "`quorate access grant anonymous --role reader --ledger {ledger}` makes it public"
+                );
+                return Err(CliError::usage(format!("ledger {ledger} is not public"), next));
+            }
+            Err(error @ quorate_client::Error::Unavailable { .. }) if keep_policy => return Err(error.into()),
+            Err(error) if keep_policy => {
+                let problem =
+                    format!("the policy in {} does not verify ledger {ledger}: {error}", out.display());
+                return Err(CliError::usage(
+                    problem,
+                    "after a restore, omit --keep-policy and publish the new fingerprint",
+                ));
+            }
+            _ => {}
+        }
+        let file = PublicLedger { endpoints: settings.endpoints.clone(), cacert, policy: policy.to_string() };
+        let file = format!("{:#}\n", serde_json::json!(file));
+        if if_not_exists.finds_text(out, &file, "to replace it, leave out --if-not-exists")? {
+            IfNotExists::report_unchanged(session.output, out.display());
+        } else {
+            publish(out, file.as_bytes())?;
+        }
+        let document = Document {
+            ledger: ledger.clone(),
+            fingerprint: policy.fingerprint().to_string(),
+            file: out.display().to_string(),
+        };
+        session.output.result("policy_published", &document, |Document { ledger, fingerprint, file }| {
+            text::lines(&format!(
+                "Put {file} on a web server. With its URL, readers run:\n\n  quorate context add {ledger} --from URL --fingerprint \
+                 {fingerprint}\n"
+            ))
+        })
+    })
+}
+
+fn published_policy(file: &Path) -> Result<Policy, CliError> {
+    let invalid = |problem: String| {
+        CliError::usage(
+            format!("{}: {problem}", file.display()),
+            "--keep-policy needs a file that this command has written",
+        )
+    };
+    let published: PublicLedger =
+        serde_json::from_str(&read_text(file)?).map_err(|error| invalid(error.to_string()))?;
+    Policy::parse(published.policy).map_err(|error| invalid(error.to_string()))
 }
 
 #[cfg(test)]

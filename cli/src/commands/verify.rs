@@ -1,24 +1,33 @@
 //! `quorate verify`: checks a receipt or an exported range with a policy, offline.
 
-mod range;
-mod requirements;
-
 use std::ffi::OsString;
+use std::fs::File;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use quorate_base::time::clock;
 use quorate_client::files::read_receipt;
-use quorate_client::{Checkpoint as OldCheckpoint, Hash, Receipt, ReceiptRefusal, VerifiedReceipt};
+use quorate_client::{
+    CertifiedCheckpoint, Checkpoint as OldCheckpoint, EventStream, Hash, Micros, Receipt, ReceiptRefusal,
+    Signers, VerifiedReceipt,
+};
+use quorate_context::membership::Found;
 use quorate_context::policy_files;
 use quorate_core::name::Origin;
+use quorate_core::policy::MAX_CLOCK_SKEW_S;
 use quorate_notary::authorship::{is_declared_unsigned, not_signed_by, signer_of};
 use quorate_notary::{Record, Status, Verdict};
+use quorate_range::{PROVE_ROTATION, Scope, Summary, VerifyError};
 use serde::Serialize;
 
-use crate::args::{ArchiveArgs, Global, KeyAs, parse_key_id};
+use crate::args::{ArchiveArgs, Global, KeyAs, parse_key_id, parse_since, parse_until};
+use crate::commands::export::streams;
 use crate::error::{CliError, Exit};
 use crate::membership::{MembershipArgs, explain, unknown_signers};
 use crate::output::json::{Artifact, Bytes, Checkpoint, Item};
-use crate::output::{Table, notary, text, time};
+use crate::output::range::{proof_beside, refused, show};
+use crate::output::time::{self, rfc3339_secs};
+use crate::output::{Table, notary, text};
 use crate::session::{Session, reading};
 
 /// Verify a receipt or an exported range offline
@@ -74,7 +83,7 @@ pub(crate) struct Args {
     membership: MembershipArgs,
 
     #[command(flatten)]
-    range: range::Args,
+    range: RangeArgs,
 
     #[command(flatten)]
     archive: ArchiveArgs,
@@ -133,7 +142,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let beside: Vec<&Path> = policy_paths.iter().chain([&proof]).map(PathBuf::as_path).collect();
     let found = args.membership.find(&policy, &beside)?;
     if let Some(rows) = &args.range.range {
-        return range::run(global, &args.range, rows, &proof, &found);
+        return verify_range(global, &args.range, rows, &proof, &found);
     }
     let because = |source| CliError::Receipt { path: args.receipt().to_owned(), source };
     let receipt = Receipt::parse(&read_receipt(args.receipt())?).map_err(because)?;
@@ -141,7 +150,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         ReceiptRefusal::UnknownSigners(unknown) => unknown_signers(&found, proof.display(), &unknown),
         ReceiptRefusal::Invalid(source) => because(source),
     })?;
-    requirements::check(global, args.receipt(), args.artifact.is_some(), found.signers(), &verified)?;
+    check_requirements(global, args.receipt(), args.artifact.is_some(), found.signers(), &verified)?;
     let signer = signer_of(&verified)?;
     if let Some(why) = not_signed_by(&args.signed_by, signer.as_ref()) {
         let next = "it does not show that the holder of this key wrote it; only receipts of transactions carry signatures";
@@ -330,6 +339,133 @@ fn table(document: &Document, verified: &VerifiedReceipt, membership: &str) -> S
     }
     lines.push_str(&table.to_string());
     lines
+}
+
+/// What `--ledger` and `--max-age` require of a receipt that is genuine.
+fn check_requirements(
+    global: &Global,
+    receipt: &Path,
+    is_for_artifact: bool,
+    signers: &Signers,
+    verified: &VerifiedReceipt,
+) -> Result<(), CliError> {
+    let (receipt, certified) = (receipt.display(), verified.checkpoint());
+    // The variable and the context choose the ledger to work in, whereas a receipt may come from anywhere.
+    if global.has_flag("ledger") {
+        let origin = Origin::parse(&certified.checkpoint().origin).map_err(CliError::other)?;
+        let wanted = global.ledger_name()?;
+        if *origin.ledger() != wanted {
+            return Err(CliError::unverified(
+                format!(
+                    "{receipt} is genuine, but it is of the ledger {}, and not of {wanted}",
+                    origin.ledger()
+                ),
+                "ask for a receipt of the ledger that you need",
+            ));
+        }
+    }
+    // The variable limits the age of verdicts, and only an artifact gets one.
+    let limit = global.max_age.filter(|_| is_for_artifact || global.has_flag("max-age"));
+    match limit.and_then(|limit| staleness(signers, certified, limit)) {
+        None => Ok(()),
+        Some(problem) => Err(CliError::unverified(
+            format!("{receipt} is genuine, but does not meet --max-age (or QUORATE_MAX_AGE): {problem}"),
+            "ask for a newer receipt, or ask the ledger with `quorate authenticate`",
+        )),
+    }
+}
+
+/// Why a checkpoint is not proven to be as recent as this. The allowances for clocks are those of an online verdict.
+fn staleness(signers: &Signers, certified: &CertifiedCheckpoint, limit: Duration) -> Option<String> {
+    let now = clock::now().as_secs();
+    let latest = now.saturating_add(limit.as_secs().max(MAX_CLOCK_SKEW_S));
+    let policy = signers.policy_for_all(std::slice::from_ref(certified.note()));
+    let Some(signed) = policy.and_then(|policy| policy.quorum_time_until(certified, latest)) else {
+        return Some("no quorum of known cosigners dates it, or their times are in the future".to_owned());
+    };
+    let age = now.saturating_sub(signed);
+    // Cosignatures carry whole seconds.
+    (age > limit.as_secs().saturating_add(1))
+        .then(|| format!("it was cosigned at {}, {age} s ago", rfc3339_secs(signed)))
+}
+
+#[derive(Debug, clap::Args)]
+#[group(id = "of_range", conflicts_with_all = ["receipt", "artifact", "key", "signed_by", "old_policy"])]
+struct RangeArgs {
+    /// Rows of a range that `quorate export` wrote
+    #[arg(long, value_name = "FILE")]
+    range: Option<PathBuf>,
+
+    /// Proof of the range [default: FILE.proof]
+    #[arg(long, value_name = "FILE", requires = "range")]
+    proof: Option<PathBuf>,
+
+    /// Require that the range is complete from this time: 2026-12-01 or 2026-12-01T09:30:00+01:00; UTC unless a time zone is given
+    #[arg(long, value_name = "TIME", value_parser = parse_since, requires = "range")]
+    since: Option<Micros>,
+
+    /// Require that the range is complete up to this time; a date without a time includes that whole day
+    #[arg(long, value_name = "TIME", value_parser = parse_until, requires = "range")]
+    until: Option<Micros>,
+
+    /// Require a range that is limited to exactly these streams; can be repeated. Without it, the range must have all keys
+    #[arg(long = "stream", value_name = "NAME", value_parser = EventStream::new, requires = "range")]
+    streams: Vec<EventStream>,
+}
+
+impl RangeArgs {
+    /// The proof file, if a range is to be verified.
+    fn proof(&self) -> Option<PathBuf> {
+        self.proof.clone().or_else(|| self.range.as_deref().map(proof_beside))
+    }
+}
+
+/// `quorate verify --range`: checks an exported range with a policy, offline.
+fn verify_range(
+    global: &Global,
+    args: &RangeArgs,
+    rows: &Path,
+    proof: &Path,
+    found: &Found,
+) -> Result<Exit, CliError> {
+    let scope = Scope {
+        ledger: global.ledger.is_some().then(|| global.ledger_name()).transpose()?,
+        single_ledger: global.single_ledger,
+        streams: streams(&args.streams)?,
+    };
+    let summary = verify_rows(rows, proof, found, &scope)?;
+    // Either option alone must lie within the range too.
+    if let Some(difference) =
+        args.since.into_iter().chain(args.until).find_map(|time| summary.shortfall(time))
+    {
+        let message = format!("{} is genuine, but {difference}", rows.display());
+        let ends_early = args.until.is_some_and(|until| until > summary.complete_until);
+        let next = match summary.is_rotation_unknown && ends_early {
+            true => PROVE_ROTATION,
+            false => "ask for an export of the range that you need",
+        };
+        return Err(CliError::unverified(message, next));
+    }
+    let output = global.output();
+    show(output, (rows, proof), &summary, "verified", &explain(found.signers(), summary.checkpoint.note()))?;
+    if args.since.is_none() || args.until.is_none() {
+        output
+            .hint("check that this is the range that you asked for, or require it with --since and --until");
+    }
+    Ok(Exit::Done)
+}
+
+fn verify_rows(rows: &Path, proof: &Path, found: &Found, scope: &Scope) -> Result<Summary, CliError> {
+    let open = |path: &Path| File::open(path).map_err(CliError::io("read", path));
+    let verified = quorate_range::verify_scope(found.signers(), scope, open(rows)?, open(proof)?);
+    // A pipe cannot be read a second time.
+    if matches!(verified, Err(VerifyError::Policy(_))) && rows.is_file() && proof.is_file() {
+        let unknown = quorate_range::unknown_signers(found.signers(), scope, open(rows)?, open(proof)?);
+        if let Some(unknown) = unknown.map_err(refused(rows, proof))? {
+            return Err(unknown_signers(found, proof.display(), &unknown));
+        }
+    }
+    verified.map_err(refused(rows, proof))
 }
 
 #[cfg(test)]

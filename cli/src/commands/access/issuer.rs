@@ -1,19 +1,16 @@
 //! `quorate access issuer`: the identity providers and certificate authorities that vouch for people and jobs.
 
-mod client_options;
-
 use std::path::PathBuf;
 
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
 use quorate_admin::access::{
     CLIENT_SECRET_WARNING, IssuerChange, IssuerReport, IssuersReport, KeySource, change_issuer,
-    enable_issuer, read_ca_certificates, remove_issuer_rules, warnings,
+    enable_issuer, parse_client_secret, read_ca_certificates, remove_issuer_rules, warnings,
 };
 use quorate_client::files::read_text;
 use quorate_client::{ClaimPattern, LoginRule};
 
-use self::client_options::ClientOptions;
 use crate::error::{CliError, Exit};
 use crate::output::{Table, text};
 use crate::session::Session;
@@ -199,6 +196,40 @@ fn table(document: &IssuersReport) -> String {
         format!("{notes}\n{name} has been disabled since the restore: review its rules, then run `quorate access issuer enable {name}`\n")
     });
     text::lines(&format!("{issuers}\n{rules}{disabled}"))
+}
+
+#[derive(Debug, Clone, clap::Args)]
+struct ClientOptions {
+    /// File containing the client secret, for a provider that requires one on devices, such as Google. Anyone who can reach the
+    /// cluster can read it without logging in, so never give a confidential secret
+    #[arg(long, value_name = "FILE", conflicts_with = "ca_file")]
+    public_client_secret: Option<PathBuf>,
+    /// Stop using the client secret; it stays readable in the cluster's history
+    #[arg(long, conflicts_with_all = ["public_client_secret", "ca_file"])]
+    no_client_secret: bool,
+    /// Let a person in several groups choose one with --as [default for a new provider]
+    #[arg(long, conflicts_with = "ca_file")]
+    allow_choice: bool,
+    /// Make a person always act as the first of their principals that may write
+    #[arg(long, conflicts_with_all = ["allow_choice", "ca_file"])]
+    no_allow_choice: bool,
+}
+
+impl ClientOptions {
+    fn client_secret(&self) -> Result<Option<String>, CliError> {
+        let Some(path) = &self.public_client_secret else {
+            return Ok(self.no_client_secret.then(String::new));
+        };
+        parse_client_secret(&read_text(path)?).map(Some).map_err(|problem| {
+            let next =
+                "give a file with only the secret; in Google's JSON file, that is the value of client_secret";
+            CliError::usage(format!("{}: {problem}", path.display()), next)
+        })
+    }
+
+    fn allows_choice(&self) -> Option<bool> {
+        (self.allow_choice || self.no_allow_choice).then_some(self.allow_choice)
+    }
 }
 
 #[cfg(test)]

@@ -10,8 +10,8 @@ use quorate_client::BackupReport;
 
 use crate::error::CliError;
 use crate::output::Output;
+use crate::process::{Cleanup, on_termination};
 use crate::session::Session;
-use crate::termination::{Cleanup, on_termination};
 
 /// Opens storage whose lock is released on a signal.
 pub(crate) fn open(location: &Location, output: Output) -> Result<(Arc<dyn Storage>, Cleanup), CliError> {

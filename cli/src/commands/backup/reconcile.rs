@@ -13,8 +13,8 @@ use crate::args::{Global, IdentityArgs};
 use crate::confirm::ask_yes;
 use crate::error::{CliError, Exit};
 use crate::output::text;
+use crate::process::on_termination;
 use crate::session::with_archives;
-use crate::termination::on_termination;
 
 /// The text output names this many items of each kind. JSON output has all.
 const SHOWN: usize = 20;

@@ -4,8 +4,7 @@ use quorate_bench::{Config, Failed, Failures, Measurement, NodeUsage, Quantiles,
 use serde_json::{Value, json};
 
 use super::args::{SweepArgs, WorkloadArgs};
-use super::report::table;
-use super::sweep::Sweep;
+use super::report::{Sweep, table};
 use super::{Command, exit, summary};
 use crate::error::{CliError, Exit};
 use crate::output::golden::{compact, some};
