@@ -31,7 +31,6 @@
 mod auditor;
 mod authored;
 mod authority;
-mod bookmark;
 mod finding;
 mod follow;
 pub mod http;
@@ -46,9 +45,7 @@ mod store;
 mod submission;
 mod succession;
 mod transactions;
-mod values;
 mod witness;
-mod witness_key;
 mod witness_server;
 
 pub use auditor::{AuditError, Auditor, Bounds};
@@ -65,6 +62,5 @@ pub use sigstore::{GatewayError, SigstoreConfig};
 pub use store::StoreError;
 pub use submission::{Answer, MAX_BODY, Recorded, Refusal, Submission};
 pub use succession::{Succession, SuccessionError, carry_over};
-pub use values::check_values;
-pub use witness::Witness;
-pub use witness_key::{WitnessKeyError, ensure_witness_key};
+pub use transactions::check_values;
+pub use witness::{Witness, WitnessKeyError, ensure_witness_key};

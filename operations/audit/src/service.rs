@@ -32,7 +32,6 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
 use crate::auditor::{AuditError, Auditor, Bounds};
-use crate::bookmark::{Bookmark, Check};
 use crate::follow::{FollowError, Followed, Options, Submissions, follow, lacks_cosigners};
 use crate::log_witness::LogWitness;
 use crate::overview::{Overview, PublicLedgers, opaque_label};
@@ -41,9 +40,8 @@ use crate::signatures::SignatureCheck;
 use crate::sigstore::{self, GatewayError, SigstoreConfig};
 use crate::store::StoreError;
 use crate::succession::{Succession, SuccessionError, carry_over, is_retired, state_file};
-use crate::values::check_values;
-use crate::witness::Witness;
-use crate::witness_key::{self, WitnessKeyError};
+use crate::transactions::{Bookmark, Check, check_values};
+use crate::witness::{self, Witness, WitnessKeyError};
 use crate::witness_server::{self, Witnesses};
 
 /// Submissions of a ledger that wait for its audit, at most.
@@ -228,7 +226,7 @@ impl Service {
         }
         let mut witness = None;
         if let Some(WitnessConfig { listen: address, logs }) = config.witness.clone() {
-            let key = witness_key::load(directory)?.ok_or(ServiceError::NoKey)?;
+            let key = witness::load_key(directory)?.ok_or(ServiceError::NoKey)?;
             let mut retired = BTreeSet::new();
             for origin in logs.logs().iter().map(|log| log.key().name()) {
                 retired.extend(is_retired(directory, origin)?.then(|| origin.to_owned()));
@@ -367,7 +365,7 @@ impl LedgerAudit {
         let ledger = client.ledger(name.as_str()).single_ledger();
         let log_key = log_key_of(&ledger, name).await?;
         let (origin, label) = (log_key.name().to_owned(), opaque_label(&log_key));
-        let witness = witness_key::load(directory)?.map(Witness::new);
+        let witness = witness::load_key(directory)?.map(Witness::new);
         if witness.is_some() && is_retired(directory, &origin)? {
             return Err(ServiceError::Retired(origin));
         }

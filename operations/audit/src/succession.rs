@@ -15,9 +15,9 @@ use quorate_client::{Client, Continuity, Error, LogIndex, Loss, Seen};
 use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 use quorate_core::name::{ClusterOrigin, LedgerName, Origin};
 
-use crate::bookmark;
 use crate::finding::Finding;
 use crate::store::{Position, Store, StoreError};
+use crate::transactions;
 
 /// Cached pages of a database of which only the position is used, in bytes.
 const CACHE: usize = 1 << 20;
@@ -192,7 +192,7 @@ impl Earlier {
         }
         // The file's name must be durable before the record of the signatures leaves the origin.
         quorate_base::files::sync(directory).map_err(FileError::io("sync", directory))?;
-        Ok(bookmark::rewind(directory, origin.ledger(), next)?)
+        Ok(transactions::rewind(directory, origin.ledger(), next)?)
     }
 }
 

@@ -31,7 +31,6 @@ mod report;
 mod schedule;
 mod target;
 mod workload;
-mod zipf;
 
 pub use choice::{Distribution, ParseDistributionError};
 pub use config::{Call, Config, Keys};

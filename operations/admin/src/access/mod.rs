@@ -5,10 +5,8 @@
 //! Functions that make a change return the resulting [`Access`](quorate_client::Access).
 
 pub mod audit_log;
-mod builders;
 mod certificate;
 mod changes;
-mod client_secret;
 mod credentials;
 pub(crate) mod derived;
 mod error;
@@ -24,18 +22,19 @@ mod trails;
 mod wanted_key;
 pub mod warnings;
 
-pub use builders::overriding_grant;
 pub use certificate::{CertificateError, ClientKey, read_ca_certificates};
 pub(crate) use certificate::{ca_certificates, subject_of};
 pub use changes::{Changes, ValidKey};
-pub use client_secret::{CLIENT_SECRET_WARNING, NotAClientSecret, parse_client_secret};
 pub use credentials::credential;
 pub(crate) use credentials::without_keys;
 pub(crate) use derived::{covers, missing as missing_grants};
 pub use error::AccessError;
 pub(crate) use error::MIN_KEY_ID_DIGITS;
 pub use grants::{Revocation, can_authenticate, grant, grants_of, revoke, revoke_operator_key};
-pub use issuers::{IssuerChange, KeySource, change_issuer, enable_issuer, remove_issuer_rules};
+pub use issuers::{
+    CLIENT_SECRET_WARNING, IssuerChange, KeySource, NotAClientSecret, change_issuer, enable_issuer,
+    parse_client_secret, remove_issuer_rules,
+};
 pub use keys::{KeyState, add_key, must_sign};
 pub(crate) use listing::{all_issuers, listing, proven_access};
 pub use mode::{Lockout, set_closed};
@@ -49,3 +48,4 @@ pub use rules::is_wider_rule;
 pub(crate) use rules::refuse_open_rules;
 pub(crate) use trails::{is_unwritten, owns_control, trails_under};
 pub use wanted_key::{KeyMismatch, WantedKey};
+pub use warnings::overriding_grant;

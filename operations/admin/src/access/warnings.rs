@@ -1,6 +1,8 @@
 //! Warnings about access that allows more, or less, than its author may expect.
 //!
 //! They are asked for when a change is complete, so a failed read yields no warning instead of an error.
+//!
+//! Finds grants of the role `builder` that restrict nothing, because another role allows more.
 
 use quorate_base::time::clock;
 use quorate_client::{Access, Client, Credential, Grant, Issuer};
@@ -11,7 +13,7 @@ use quorate_core::system::login::{KeySetError, validate_key_set};
 use quorate_notary::shell_word;
 use quorate_proto::convert::OpenRule;
 
-use super::builders::overriding_grant;
+use super::derived::covers;
 use super::grants::grants_of;
 use super::listing::all_issuers;
 use crate::hardening::{may_write, unlisted_keys};
@@ -136,4 +138,22 @@ fn problem_with_keys(issuer: &Issuer) -> Option<String> {
             issuer.keys_url
         )
     })
+}
+
+/// A grant with which a builder can lift refusals in a ledger for which it has the role `builder`, and the principal that holds
+/// the grant: the builder itself, or `anonymous`.
+pub fn overriding_grant<'a>(access: &'a Access, builder: &'a str) -> Option<(&'a str, &'a Grant)> {
+    let overrides = |other: &&Grant| {
+        let lifts = Role::named(&other.role).is_some_and(|role| role.allows(Right::Lift));
+        let mut restricted = grants_of(access, builder).iter().filter(|own| own.role == Role::Builder.name());
+        lifts && restricted.any(|own| overlap(&own.ledger, &other.ledger))
+    };
+    [builder, ANONYMOUS]
+        .into_iter()
+        .find_map(|name| Some((name, grants_of(access, name).iter().find(overrides)?)))
+}
+
+/// Whether two names or patterns have a ledger in common. The empty name is that of a cluster role.
+fn overlap(a: &str, b: &str) -> bool {
+    a.is_empty() || b.is_empty() || covers(a, b) || covers(b, a)
 }

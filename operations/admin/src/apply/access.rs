@@ -6,10 +6,9 @@ use quorate_client::{Access, AccessChange, Credential, Grant, Issuer, LoginRule,
 use quorate_core::system::access::{Role, credential_id};
 
 use super::change::{Action, Change};
-use super::declaration::Declaration;
+use super::declaration::{Declaration, Undeclared};
 use super::error::ApplyError;
 use super::issuers::{self, is_displaced};
-use super::options::Undeclared;
 use super::parse::validate_principal;
 use super::roles::{self, Trails};
 use crate::access::{all_issuers, grants_of, without_keys};

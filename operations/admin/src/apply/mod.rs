@@ -15,15 +15,12 @@
 
 mod access;
 mod change;
-mod controller;
 mod declaration;
 mod error;
 mod export;
-mod format;
 mod history;
 mod issuers;
 mod ledgers;
-mod options;
 mod parse;
 mod plan;
 mod roles;
@@ -34,9 +31,8 @@ mod signers;
 mod tests;
 
 pub use change::{Action, Change, Kind};
-pub use controller::{AppliedRoles, Roles, apply_roles};
-pub use declaration::Declaration;
+pub use declaration::{Declaration, Options, Undeclared};
 pub use error::{ApplyError, DeclarationError};
 pub use export::{Export, export};
-pub use options::{Options, Undeclared};
 pub use plan::{Plan, Reconciler};
+pub use run::{AppliedRoles, Roles, apply_roles};

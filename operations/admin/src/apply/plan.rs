@@ -13,10 +13,9 @@ use quorate_trail::names;
 
 use super::access::AccessPlan;
 use super::change::{Action, Change, Kind};
-use super::declaration::Declaration;
+use super::declaration::{Declaration, Options, Undeclared};
 use super::error::ApplyError;
 use super::ledgers::{CONCURRENT_READS, is_junk, read_signers};
-use super::options::{Options, Undeclared};
 use super::roles::{Trails, is_first_client_unchanged};
 use super::{history, signers};
 use crate::access::{OpenRule, proven_access, refuse_open_rules, trails_under};

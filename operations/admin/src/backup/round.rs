@@ -3,6 +3,8 @@
 //! `_system` is copied first, and decides which ledgers exist, and which were rotated, dropped or have expired. Control ledgers follow,
 //! and their erasures up to the copied checkpoints are applied to all others. The backup therefore proves why each value is missing, and
 //! holds none whose erasure it records. If a trail erases a value that is copied later in the same round, the round fails.
+//!
+//! The erasures in rotated ledgers that a backup can prove, because it holds both the rotation and the erasure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -11,17 +13,18 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use prost::Message as _;
 use quorate_archive::{ArchiveError, Manifest, TrailErasure, Writer};
 use quorate_client::{
-    CertifiedCheckpoint, CheckpointOptions, Client, DroppedLedger, Error, Ledger, Policy, Query, ReadOptions,
-    TreeSize,
+    CertifiedCheckpoint, CheckpointOptions, Client, DroppedLedger, Error, Ledger, LogIndex, Policy, Query,
+    ReadOptions, TreeSize,
 };
 use quorate_core::name::LedgerName;
 use quorate_core::system::access::LEDGER_PREFIX;
 use quorate_core::system::dropped::{DROPPED_PREFIX, DropRecord, EXPIRED_PREFIX};
 use quorate_core::system::hardening::{HARDENING_KEY, HardeningRecord};
+use quorate_core::trail::StandIn;
+use quorate_trail::{Erasures, Trail, names};
 
 use super::copy::{CHECKPOINT_WITHIN, Kind, LedgerCopy, Progress, Target, copy_to, joined_policy};
 use super::error::{BackupError, Unreached};
-use super::trails::Trails;
 
 /// How many checkpoints are requested at a time.
 const CONCURRENT_REQUESTS: usize = 16;
@@ -255,4 +258,59 @@ async fn records_under(
         records.insert(name, entry.value.map(|value| value.value.to_vec()).unwrap_or_default());
     }
     Ok(records)
+}
+
+/// What has been read of the control ledgers. It grows with their copies.
+#[derive(Default)]
+pub(super) struct Trails {
+    /// By the name of the control ledger: its erasures, and the size of its copy.
+    controls: BTreeMap<String, (Erasures, TreeSize)>,
+    /// The erasures within those copies, by the ledger that they concern.
+    by_ledger: BTreeMap<String, Vec<TrailErasure>>,
+    /// The log index in `_system` at which each of those ledgers was rotated.
+    rotations: BTreeMap<String, LogIndex>,
+}
+
+impl Trails {
+    pub(super) fn is_control(ledger: &LedgerName) -> bool {
+        names::of_control(ledger.as_str()).is_some()
+    }
+
+    /// Reads the new erasures of a ledger that was copied, if it is a control ledger.
+    pub(super) async fn note_copied(&mut self, client: &Client, copy: &LedgerCopy) -> Result<(), Error> {
+        let Some(trail) = names::of_control(copy.name.as_str()) else { return Ok(()) };
+        let size = copy.certified.checkpoint().size;
+        let (erasures, copied) = self.controls.entry(copy.name.to_string()).or_default();
+        if *copied == size {
+            return Ok(());
+        }
+        Box::pin(erasures.update(&Trail::single(&client.ledger(trail)))).await?;
+        *copied = size;
+        self.by_ledger.retain(|ledger, _| names::split(ledger).0 != trail);
+        for (event, at) in
+            erasures.iter().filter(|(event, at)| size.contains(*at) && names::split(&event.ledger).0 == trail)
+        {
+            self.by_ledger.entry(event.ledger.clone()).or_default().push((StandIn::clone(event), at));
+        }
+        Ok(())
+    }
+
+    /// The erasures that apply to a ledger in a backup whose `_system` has this size.
+    pub(super) async fn erasures_in(
+        &mut self,
+        client: &Client,
+        ledger: &LedgerName,
+        system: TreeSize,
+    ) -> Result<&[TrailErasure], Error> {
+        let Some(erasures) = self.by_ledger.get(ledger.as_str()) else { return Ok(&[]) };
+        if !self.rotations.contains_key(ledger.as_str()) {
+            // Its successors are copied next, and probably have erasures too.
+            let mut rotated = ledger.to_string();
+            for rotation in Box::pin(client.rotations_from(ledger.as_str())).await? {
+                self.rotations.insert(std::mem::replace(&mut rotated, rotation.successor), rotation.index);
+            }
+        }
+        let is_rotated = self.rotations.get(ledger.as_str()).is_some_and(|index| system.contains(*index));
+        Ok(if is_rotated { erasures } else { &[] })
+    }
 }

@@ -9,9 +9,8 @@ use quorate_core::system::hardening::{AdminKey, HardeningRecord, SystemView};
 use quorate_trail::names;
 
 use super::error::HardenError;
-use super::keys::{KeyReference, extended, unlisted_keys};
+use super::keys::{Credentials, KeyReference, extended, unlisted_keys};
 use super::recovery::RecoveryFiles;
-use super::unsigned::Credentials;
 use crate::access::trails_under;
 
 /// How often a change is decided before it is abandoned.

@@ -9,18 +9,13 @@ mod error;
 mod keys;
 mod recovery;
 mod report;
-mod review;
-mod unsigned;
 
 pub use amend::{
     add_keys, allow_unsigned, remove_key, replace_keys, require_signatures, rotate_recovery_key,
 };
-pub use enable::{Decisions, Plan};
+pub use enable::{Decisions, Plan, review};
 pub use error::HardenError;
-pub use keys::KeyReference;
-pub(crate) use keys::unlisted_keys;
+pub use keys::{Credentials, KeyReference, keys_that_cannot_sign};
+pub(crate) use keys::{may_write, unlisted_keys};
 pub use recovery::RecoveryFiles;
 pub use report::{KeyReport, Report, UnsignedKey};
-pub use review::review;
-pub(crate) use unsigned::may_write;
-pub use unsigned::{Credentials, keys_that_cannot_sign};

@@ -6,10 +6,8 @@
 mod access;
 mod erasures;
 mod error;
-mod ledger;
 mod reconcile;
 mod source;
 
 pub use error::ReconcileError;
-pub use ledger::{LedgerChanges, Withdrawal};
-pub use reconcile::{Changes, Reconciliation};
+pub use reconcile::{Changes, LedgerChanges, Reconciliation, Withdrawal};

@@ -1,14 +1,29 @@
-//! Removes the values that a trail has erased from the archives of its dropped ledgers.
+//! Destroys the values that a trail has erased in its rotated ledgers: by archiving and dropping a ledger, or by rewriting its archive.
+//!
+//! Nodes destroy a value when its stand-in is erased, but only after the ledger's rotation, and only in a cluster with signed writes.
+//! They hold the value of any earlier erasure until that is repeated, or the ledger is dropped.
+//!
+//! **If we crash**, the archive is complete or missing, and the ledger is whole or dropped. The same call completes the work.
 
+use std::path::Path;
+use std::{fs, io};
+
+use futures::TryStreamExt as _;
+use prost::Message as _;
 use quorate_archive::{ArchiveError, Removal};
-use quorate_client::DroppedLedger;
+use quorate_archive_s3::Location;
+use quorate_client::files::FileError;
+use quorate_client::{Client, DroppedLedger, Error, Micros, ReadOptions};
+use quorate_core::name::LedgerName;
 use quorate_core::report::text;
-use quorate_trail::{Erasures, Trail};
+use quorate_core::system::hardening::{HARDENING_KEY, HardeningRecord};
+use quorate_trail::{Erasures, EventRef, Trail};
 use serde::Serialize;
 
 use super::error::RetentionError;
-use super::on_nodes::Destruction;
-use crate::backup::{Archives, BackupError, remove_erased};
+use crate::backup::{
+    Archives, BackupError, Progress, archive_ledger, archive_ledger_to_store, remove_erased, verify_for_drop,
+};
 
 /// What became of the erased values of rotated ledgers. Archives that had none of them are not listed.
 #[derive(Debug, Clone, Default, Serialize)]
@@ -150,4 +165,90 @@ async fn rewrite(
         Removal::Done { removed } => Ok(removed),
         Removal::NotWritable(error) => Err(error.into()),
     }
+}
+
+/// Since when the nodes destroy the values of rotated ledgers.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Destruction {
+    since: Option<Micros>,
+}
+
+impl Destruction {
+    pub(crate) async fn read(client: &Client) -> Result<Self, Error> {
+        let history = client.ledger(LedgerName::SYSTEM).history(HARDENING_KEY);
+        let mut writes = history.options(ReadOptions::new().linearizable()).oldest_first().stream();
+        while let Some(write) = writes.try_next().await? {
+            if write
+                .value
+                .is_some_and(|it| HardeningRecord::decode(it.value).is_ok_and(|it| it.signed_writes))
+            {
+                return Ok(Self { since: write.time });
+            }
+        }
+        Ok(Self { since: None })
+    }
+
+    /// Whether an erasure that is recorded now destroys its value.
+    pub(crate) const fn is_enabled(self) -> bool {
+        self.since.is_some()
+    }
+
+    /// Whether the nodes have destroyed the value of a put in a ledger that was rotated at this time.
+    pub(crate) fn has_destroyed(self, erasures: &Erasures, rotated: Micros, event: &EventRef) -> bool {
+        self.since.zip(erasures.last_erased(event)).is_some_and(|(since, erased)| erased > since.max(rotated))
+    }
+
+    /// How many erased values the nodes hold of a ledger that was not dropped.
+    pub(crate) fn held(self, erasures: &Erasures, ledger: &str, rotated: Option<Micros>) -> usize {
+        let events = erasures.in_ledger(ledger);
+        events
+            .filter(|(event, _)| !rotated.is_some_and(|rotated| self.has_destroyed(erasures, rotated, event)))
+            .count()
+    }
+}
+
+/// Archives a rotated ledger to `to`, without the values that its trail has erased, and drops it. An archive for an object store is
+/// prepared below `work`. File operations and verification block the calling thread. Returns the recorded location of the archive, or
+/// `None` if the ledger was dropped before.
+///
+/// A complete archive at `to` is verified and used. It may hold values that were erased after it was made, so call
+/// [`apply_erasures`](super::apply_erasures) afterwards.
+///
+/// # Errors
+/// [`BackupError`].
+pub async fn retire(
+    client: &Client,
+    ledger: &str,
+    (to, work): (&Location, &Path),
+    access: &Archives,
+    mut progress: impl FnMut(Progress),
+) -> Result<Option<String>, BackupError> {
+    if client.ledger(ledger).dropped().await?.is_some() {
+        return Ok(None);
+    }
+    let recipients = access.recipients.as_ref();
+    let (archived, leftover) = match to {
+        Location::Directory(to) => {
+            let archiving = archive_ledger(client, ledger, to, recipients, &mut progress);
+            (Box::pin(archiving).await, to.with_added_extension("unfinished"))
+        }
+        Location::S3 { .. } => {
+            let archiving =
+                archive_ledger_to_store(client, ledger, (to.open()?, work), recipients, &mut progress);
+            (Box::pin(archiving).await, work.join(format!("{ledger}.unfinished")))
+        }
+    };
+    match archived {
+        Ok(_) | Err(BackupError::NotEmpty { holds_archive: true, .. }) => {}
+        Err(error) => return Err(error),
+    }
+    // A run that was killed after it completed the archive has left its working copy, which no erasure would ever reach.
+    match fs::remove_dir_all(&leftover) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            return Err(FileError::io("remove", &leftover)(error).into());
+        }
+        _ => {}
+    }
+    let plan = Box::pin(verify_for_drop(client, ledger, (to, access.identities.clone()), progress)).await?;
+    Ok(Some(plan.execute(client).await?))
 }

@@ -15,8 +15,7 @@ use quorate_trail::{EventRef, Trail};
 
 use super::error::RetentionError;
 use super::list::Row;
-use super::plan::{LedgerPlan, TrailPlan, plan_trail};
-use super::scope::Scope;
+use super::plan::{LedgerPlan, Scope, TrailPlan, plan_trail};
 use super::select::{Selection, Target};
 
 /// The number of values in the first batch, and in any batch that the cluster is too slow for.

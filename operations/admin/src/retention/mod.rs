@@ -11,21 +11,18 @@ mod archives;
 mod error;
 mod execute;
 mod list;
-mod on_nodes;
 mod plan;
 mod report;
-mod retire;
-mod scope;
 mod select;
 
-pub use archives::{ArchiveErasures, HeldOnNodes, RewrittenArchive, UnchangedArchive, apply_erasures};
+pub(crate) use archives::Destruction;
+pub use archives::{
+    ArchiveErasures, HeldOnNodes, RewrittenArchive, UnchangedArchive, apply_erasures, retire,
+};
 pub use error::RetentionError;
 pub use execute::Executed;
 pub(crate) use execute::record_erasures;
 pub use list::{List, ListForm, Row, read_rows, write_list, write_rows};
-pub(crate) use on_nodes::Destruction;
-pub use plan::{LedgerPlan, TrailPlan, plan_trail};
+pub use plan::{LedgerPlan, Scope, TrailPlan, plan_trail};
 pub use report::{Report, SAMPLE, Sampled};
-pub use retire::retire;
-pub use scope::Scope;
 pub use select::{Place, Selected, Selection, Target};

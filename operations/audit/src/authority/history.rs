@@ -15,8 +15,7 @@ use quorate_core::system::lineage::{LINEAGE_PREFIX, Lineage};
 
 use super::holders::Registrations;
 use super::logins::Logins;
-use super::powers::{Case, Powers};
-use super::violation::Violation;
+use super::powers::{Case, Powers, Violation};
 use crate::authored::AuthoredTransaction;
 use crate::signing_keys::LEEWAY;
 

@@ -8,11 +8,8 @@ mod history;
 mod holders;
 mod logins;
 mod powers;
-mod signature;
 #[cfg(test)]
 mod tests;
-mod timeline;
-mod violation;
 
 pub(crate) use history::AuthorityHistory;
 pub(crate) use logins::Page;

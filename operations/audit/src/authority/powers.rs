@@ -1,23 +1,26 @@
 //! What one state of a hardened cluster allows in ledgers other than `_system`.
+//!
+//! Verifies the signature in a transaction's metadata, in whichever form it is.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_core::authorship::SignedMeta;
+use prost::Message as _;
+use quorate_core::authorship::{BatchSignature, SignatureError, SignedMeta, Signer, WriteDigest};
 use quorate_core::batch::RootVerifier;
 use quorate_core::entry::{OpKind, Operation};
 use quorate_core::hash::Hash;
 use quorate_core::mark::Stamp;
-use quorate_core::name::{ClusterOrigin, LedgerName};
+use quorate_core::name::{ClusterOrigin, LedgerName, Origin};
 use quorate_core::position::Micros;
 use quorate_core::seal::{self, Change};
 use quorate_core::system::access::{ANONYMOUS, CLUSTER, Grant, OPERATOR, Right};
-use quorate_core::system::hardening::{AdminKey, HardeningError, HardeningRecord, SystemView};
+use quorate_core::system::hardening::{
+    AdminKey, AdminMeta, HardeningError, HardeningRecord, SystemView, writes_subject,
+};
 use quorate_core::system::login::IssuerRecord;
 
 use super::holders::{Holder, Registrations};
 use super::logins::{Login, Logins};
-use super::signature;
-use super::violation::Violation;
 use crate::authored::AuthoredTransaction;
 
 /// The part of the system records that decides who must sign what.
@@ -82,7 +85,7 @@ impl Powers {
         }
         let meta = self.hardening.signed_writes.then(|| SignedMeta::read(transaction.meta)).transpose()?;
         let batch = meta.as_ref().and_then(|meta| meta.batch.as_ref());
-        let key = signature::verify(&self.origin.ledger(ledger), transaction, batch, roots)?;
+        let key = verify_signature(&self.origin.ledger(ledger), transaction, batch, roots)?;
         match key {
             Some(key) => self.check_signed(case, key)?,
             None => self.check_unsigned(case)?,
@@ -254,4 +257,63 @@ fn check_audit_record(transaction: &AuthoredTransaction<'_>) -> Result<(), Harde
     }
     let principal = transaction.shown_author();
     Err(HardeningError::NotGranted { principal, action: "changing the audit trail".to_owned() })
+}
+
+/// Returns the key that signed a transaction for this ledger. `batch` is the signature of a batch, if the cluster accepts those.
+fn verify_signature(
+    origin: &Origin,
+    transaction: &AuthoredTransaction<'_>,
+    batch: Option<&BatchSignature>,
+    roots: &mut RootVerifier,
+) -> Result<Option<Hash>, Violation> {
+    let malformed = SignatureError::Malformed;
+    let single = AdminMeta::decode(transaction.meta).map_err(|_| malformed("meta"))?;
+    let writes = || transaction.operations.iter().map(WriteDigest::of).collect::<Vec<_>>();
+    let not_after = transaction.leaf.not_after;
+    match (single.signature, batch, &transaction.signer) {
+        (None, None, signer) => Ok(signer.as_ref().map(Signer::key_id)),
+        (Some(signature), None, _) => {
+            let request = Hash::try_from(&*single.request).map_err(|_| malformed("request"))?;
+            Ok(Some(signature.verify(origin, &writes_subject(&request, not_after, &writes()))?))
+        }
+        (None, Some(batch), None) => {
+            if batch.origin != origin.as_str() {
+                return Err(HardeningError::OtherOrigin.into());
+            }
+            if *batch.writes != *WriteDigest::concat(&writes()) {
+                return Err(SignatureError::OtherWrites.into());
+            }
+            Ok(Some(batch.verify(origin, not_after, roots)?))
+        }
+        // Readers could disagree about which key signed.
+        (_, Some(_), _) => Err(malformed("meta").into()),
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Violation {
+    #[error("the hardened cluster committed a transaction that it must refuse ({0})")]
+    Rule(#[from] HardeningError),
+    #[error(transparent)]
+    Signature(#[from] SignatureError),
+    #[error("the hardened cluster committed it without a signature, which {0} requires")]
+    Unsigned(String),
+    #[error("it is not signed, and {0} had no credential that was declared unsigned")]
+    Undeclared(String),
+    #[error("it is not signed, but its metadata does not say so, and gates would count it as a write by {0}")]
+    Concealed(String),
+    #[error("it is signed with key {0}, which was not a valid registered key at that time")]
+    Unregistered(Hash),
+    #[error(
+        "it is signed with key {key}, which was neither a valid key nor a login of {author} at that time"
+    )]
+    NotAuthors { key: Hash, author: String },
+    #[error("it has no stamp, so readers would let it lift a refusal")]
+    Unstamped,
+    #[error("it has the stamp of an approver, but {0}")]
+    Stamp(String),
+    #[error("the system record {0} is withheld, deleted or malformed")]
+    Record(String),
+    #[error("it claims to begin a restored cluster, but {0} has not ended")]
+    FalseRestore(ClusterOrigin),
 }

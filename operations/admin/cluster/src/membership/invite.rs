@@ -1,18 +1,22 @@
 //! Invites a new node.
+//!
+//! Compares the cluster file in an invitation with the proven records of a hardened cluster.
+//!
+//! The leader supplies that file, and the new node verifies the whole history against it.
 
 use std::time::Duration;
 
-use quorate_client::{Client, Micros, NodeId, PeerAddress};
+use quorate_client::{Client, Error, Micros, NodeId, PeerAddress};
 use quorate_config::cluster::Cluster;
 use quorate_config::invitation::{Invitation, InvitationError, Terms};
 use quorate_config::provision::NodePlan;
 use quorate_core::failure::{Diagnose, Diagnosis, Kind};
+use quorate_core::name::LedgerName;
+use quorate_core::system::hardening::{HARDENING_KEY, HardeningRecord, RecordWrite, SystemRecords};
 use quorate_core::system::nodes::{NodeRecord, NodeState};
 use quorate_net::tls::Authority;
 use quorate_runtime::clock::Clock;
 use zeroize::Zeroizing;
-
-use super::cluster_file;
 
 /// An invitation that the cluster has registered.
 pub struct Invited {
@@ -84,11 +88,49 @@ pub async fn reserve(
     }
     let records = Box::pin(client.system_records()).await?;
     let file = Cluster::parse(&invited.cluster_file).map_err(InvitationError::Malformed)?;
-    if let Some(part) = cluster_file::difference(client, &records, &file).await? {
+    if let Some(part) = difference(client, &records, &file).await? {
         return Err(InviteError::ClusterFile(part));
     }
     let nodes = records.view().nodes.values().filter(|node| node.standing() != NodeState::Removed);
     let peer = |node: &NodeRecord| PeerAddress { node_id: node.node_id, address: node.peer_address.clone() };
     invited.peers = nodes.map(peer).collect();
     Ok(invited)
+}
+
+/// Names the part of the file that differs, if any.
+pub(super) async fn difference(
+    client: &Client,
+    records: &SystemRecords,
+    file: &Cluster,
+) -> Result<Option<&'static str>, Error> {
+    // A key's name includes the cluster's origin, and its proof covers the cluster's ID.
+    let keys =
+        |node: &NodeRecord| (node.vkey.clone(), node.block_public_key.clone(), node.cosigner_proof.clone());
+    let initial_members = records.view().nodes.values().filter(|node| node.invitation_secret.is_empty());
+    if !initial_members.map(keys).eq(file.node_records().iter().map(keys)) {
+        return Ok(Some("initial members"));
+    }
+    let first = first_hardening(client, file).await?;
+    let is_same = first.is_some_and(|first| match &file.hardening {
+        Some(keys) => keys.record(&file.id, first.signed_ledgers.clone()) == first,
+        None => first.hardened_at != 0,
+    });
+    Ok((!is_same).then_some("initial administrator keys"))
+}
+
+/// The earliest record of this cluster. A restored history also has those of its predecessors.
+async fn first_hardening(client: &Client, file: &Cluster) -> Result<Option<HardeningRecord>, Error> {
+    let history = Box::pin(client.ledger(LedgerName::SYSTEM).history(HARDENING_KEY).all()).await?;
+    let mut oldest_first = history.into_iter().rev().filter_map(|entry| {
+        let mut records = SystemRecords::new(file.origin.clone());
+        records
+            .put(RecordWrite {
+                key: HARDENING_KEY.into(),
+                revision: entry.revision.get(),
+                value: entry.value?.value,
+            })
+            .ok()?;
+        records.view().hardening.cloned()
+    });
+    Ok(oldest_first.find(|record| *record.cluster_id == *file.id.as_bytes()))
 }

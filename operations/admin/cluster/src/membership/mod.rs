@@ -3,7 +3,6 @@
 //! A new node needs an invitation ([`invite()`]). Every other change begins with one call to `Client::admin`, after which the
 //! cluster carries it out by itself; [`wait_for`] follows it, and can be repeated after an interruption.
 
-mod cluster_file;
 mod goal;
 mod invite;
 mod roster;

@@ -1,11 +1,9 @@
 //! What each replica reports, side by side, and what of it is proven.
 
 mod activity;
-mod progress;
 mod replica;
 mod survey;
 
 pub use activity::{Activity, Transfer, Witness};
-pub use progress::Progress;
 pub use replica::{KeptEvidence, RefusedPeer, Replica};
-pub use survey::{Condition, Roots, Survey};
+pub use survey::{Condition, Progress, Roots, Survey};

@@ -28,7 +28,7 @@ use rustls::sign::SigningKey;
 
 use crate::authored::AuthoredTransaction;
 use crate::authority::history::AuthorityHistory;
-use crate::authority::violation::Violation;
+use crate::authority::powers::Violation;
 
 pub(super) const HOUR: u64 = 3_600_000_000;
 /// Seeds of keys. The operator key of a cluster has the cluster's number as its seed.
