@@ -1,19 +1,23 @@
 //! What each round keeps up besides the members. A part that fails holds up neither the others nor the plan.
+//!
+//! Reconciles the Deployment for `spec.gateway`. Its Service is reconciled with the cluster's other Services.
 
 use anyhow::{Context as _, Result, ensure};
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
+use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Service};
 use kube::ResourceExt as _;
 use quorate_client::NodeId;
 use quorate_client::quorate_core::system::access::credential_id;
 use serde_json::{Value, json};
 
+use super::access;
 use super::connection::{Connection, address};
 use super::images::Images;
 use super::observe::{Leader, Observation};
-use super::{access, gateway};
-use crate::api::cluster::QuorateCluster;
+use crate::api::cluster::{Gateway, QuorateCluster};
 use crate::authority::public_key;
-use crate::kubernetes::Kubernetes;
+use crate::kubernetes::{Kubernetes, revision};
+use crate::objects::gateway::{Versions, deployment, name};
 use crate::objects::names::{FENCED, FOUNDER, SERVING};
 use crate::objects::{jobs, member, network};
 use crate::plan::state::{Id, Roots, Volume};
@@ -51,7 +55,7 @@ impl Upkeep<'_> {
                 results.push(self.client_settings(leader).await);
             }
         }
-        results.push(gateway::apply(kube, cluster).await.context("spec.gateway"));
+        results.push(apply_gateway(kube, cluster).await.context("spec.gateway"));
         results.into_iter().filter_map(Result::err).collect()
     }
 
@@ -173,4 +177,39 @@ impl Upkeep<'_> {
             .apply(&json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}))
             .await
     }
+}
+
+/// Fails until the rollout is complete, so that the condition Ready covers the gateway.
+async fn apply_gateway(kube: &Kubernetes, cluster: &QuorateCluster) -> Result<()> {
+    let Some(gateway) = &cluster.spec.gateway else {
+        return kube.delete(&deployment(cluster, &Gateway::default(), &Versions::default())).await;
+    };
+    let api_key = match &gateway.sigstore {
+        Some(sigstore) => key_secret(kube, cluster, &sigstore.principal).await?.resource_version(),
+        None => None,
+    };
+    let settings = kube.get::<ConfigMap>(&cluster.child("client")).await?.and_then(|settings| settings.data);
+    let authorities = settings.and_then(|settings| settings.get("authority.crt").map(|pem| revision(pem)));
+    kube.apply(&deployment(cluster, gateway, &Versions { api_key, authorities })).await?;
+    let name = name(cluster);
+    ensure!(
+        kube.get(&name).await?.is_some_and(|found| is_rolled_out(found, gateway.replicas)),
+        "the Deployment {name} is not ready: if this lasts, check the events and logs of its Pods"
+    );
+    Ok(())
+}
+
+async fn key_secret(kube: &Kubernetes, cluster: &QuorateCluster, principal: &str) -> Result<Secret> {
+    kube.get(&cluster.key_secret(principal)).await?.with_context(|| {
+        format!(
+            "sigstore.principal {principal} has no API key yet: it must be listed in spec.access.principals"
+        )
+    })
+}
+
+fn is_rolled_out(found: Deployment, replicas: i32) -> bool {
+    let status = found.status.unwrap_or_default();
+    let counts = [status.replicas, status.updated_replicas, status.available_replicas];
+    status.observed_generation == found.metadata.generation
+        && counts.iter().all(|count| count.unwrap_or(0) == replicas)
 }
