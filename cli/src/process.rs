@@ -1,12 +1,12 @@
 //! What this process asks of the operating system: threads, random numbers, signals.
 //!
-//! Ends the process on SIGTERM and SIGINT, when the command does not do so itself.
+//! The process ends on SIGTERM and SIGINT, when the command does not do so itself.
 //!
 //! Contract: the kernel does not deliver a signal without a handler to process 1 of a container. There, a thread of this module
 //! handles both signals from the start, whatever the command is blocked in, and exits with 128 plus the signal's number. Any other
 //! process gets that thread only once it has something to [clean up](on_termination), and is still ended by the signal itself.
 //!
-//! A command that listens with [`StopSignal`](crate::process::StopSignal) decides how it ends. Process 1 is ended only if that
+//! A command that listens with [`StopSignal`] decides how it ends. Process 1 is ended only if that
 //! command does not notice the signal in time, for example because it is still starting or its output is blocked.
 
 use std::collections::BTreeMap;

@@ -4,11 +4,10 @@
 //! names all three, except where `--help` shows a default. Endpoints that are given together with the policy or the authority of
 //! another cluster take no identity and no policy from the context.
 //!
-//! Resolves options that compete, by whether they came from a flag or from a variable.
+//! Options that compete are resolved by whether they came from a flag or from a variable.
 //!
-//! Hides empty environment variables from clap, which would take them for empty flags.
-//!
-//! The variables that must not count as unset are refused where they are used ([`Global`](super::Global)), so that they do
+//! Empty environment variables are hidden from clap, which would take them for empty flags.
+//! The variables that must not count as unset are refused where they are used ([`Global`]), so that they do
 //! not stop commands that have no use for them.
 
 use std::collections::BTreeSet;

@@ -1,6 +1,6 @@
 //! `quorate attest`: stores in-toto attestations.
 //!
-//! Collects the attachments of an image that may be stored, and reports the others.
+//! Of the attachments of an image, it collects those that may be stored, and reports the others.
 
 use std::path::PathBuf;
 

@@ -1,6 +1,6 @@
 //! `quorate explain`: why a gate refuses or allows an artifact, and what would lift a refusal.
 //!
-//! Expands a version range to the versions that the ledger knows, because a verdict is always about one version.
+//! A version range is expanded to the versions that the ledger knows, because a verdict is always about one version.
 
 mod layout;
 

@@ -1,6 +1,6 @@
 //! `quorate untrust` and `quorate unsupport`: record another status for artifacts, and show what that stops.
 //!
-//! What a command does if no ledger was chosen, and a withdrawal may belong in another one than `default`.
+//! If no ledger was chosen, a withdrawal may belong in another one than `default`.
 
 use quorate_base::time::clock::Stopwatch;
 use quorate_mirror::ImpactReport;

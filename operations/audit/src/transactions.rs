@@ -4,7 +4,7 @@
 //! The client compares each value with the digest in the log. A value that is missing is asked for again: the answer must prove
 //! an erase operation. Anything else, the value itself included, means that a replica withheld it.
 //!
-//! Files that say how far a ledger was checked. Without one the check begins again, which costs only time.
+//! A bookmark is a file that says how far a ledger was checked. Without one the check begins again, which costs only time.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -4,7 +4,7 @@
 //! disk before the signature is handed out, so there are never two roots for one size, never a smaller size and
 //! never an earlier time.
 //!
-//! The key of an auditor that is a witness.
+//! The key is in one file:
 //!
 //! ```text
 //! <dir>/witness.key   0600   quorate-witness/v1 \n name \n seed, 64 hex digits \n

@@ -59,7 +59,7 @@ The rules of a CA match the names in a client certificate: uri, dns, email, cn, 
 }
 
 #[derive(Debug, Clone, clap::Args)]
-pub(super) struct AddArgs {
+pub(crate) struct AddArgs {
     /// Name to give the issuer in this cluster
     #[arg(value_name = "ISSUER")]
     issuer: String,

@@ -113,7 +113,7 @@ pub(super) struct Load {
 }
 
 #[derive(Debug, Clone, clap::Args)]
-pub(super) struct PutArgs {
+pub(crate) struct PutArgs {
     #[command(flatten)]
     load: Load,
 
@@ -152,7 +152,7 @@ pub(super) struct Loaded {
 }
 
 #[derive(Debug, Clone, clap::Args)]
-pub(super) struct GetArgs {
+pub(crate) struct GetArgs {
     #[command(flatten)]
     load: Load,
 
@@ -165,7 +165,7 @@ pub(super) struct GetArgs {
 }
 
 #[derive(Debug, Clone, clap::Args)]
-pub(super) struct MixedArgs {
+pub(crate) struct MixedArgs {
     #[command(flatten)]
     load: Load,
 
@@ -182,7 +182,7 @@ pub(super) struct MixedArgs {
 }
 
 #[derive(Debug, Clone, clap::Args)]
-pub(super) struct ScanArgs {
+pub(crate) struct ScanArgs {
     #[command(flatten)]
     load: Load,
 

@@ -5,8 +5,7 @@
 //!
 //! What an administrator has revoked stays revoked, and is reported after all other changes have been made.
 //!
-//! Tells a change of `spec.access` from a revocation by an administrator. After both, the cluster lacks something that is specified.
-//!
+//! A change of `spec.access` must be told from a revocation by an administrator. After both, the cluster lacks something that is specified.
 //! The ConfigMap `CLUSTER-access` has the roles that the last round saw in the spec. Only a role that has been added since may undo
 //! a revocation, and only until its principal's record is next written. That is stored before the role is granted, so no crash
 //! grants it twice. Without the ConfigMap, no role counts as added.

@@ -2,8 +2,7 @@
 //!
 //! In this order, the leader knows every node that has an invitation, a volume or a Pod.
 //!
-//! Corrects the leader's list of members with proven records.
-//!
+//! The leader's list of members is corrected with proven records.
 //! The operator signs what the plan decides. A leader that could invent a member, or call one a learner, would have an honest
 //! member's removal signed.
 

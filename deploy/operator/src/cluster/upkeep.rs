@@ -1,6 +1,6 @@
 //! What each round keeps up besides the members. A part that fails holds up neither the others nor the plan.
 //!
-//! Reconciles the Deployment for `spec.gateway`. Its Service is reconciled with the cluster's other Services.
+//! One part is the Deployment for `spec.gateway`. Its Service is reconciled with the cluster's other Services.
 
 use anyhow::{Context as _, Result, ensure};
 use k8s_openapi::api::apps::v1::Deployment;

@@ -1,7 +1,7 @@
 //! Issuers, which are identity providers and certificate authorities, and the rules that map their tokens and certificates to
 //! principals.
 //!
-//! The OAuth client secret of an issuer, which the cluster publishes.
+//! The cluster publishes the OAuth client secret of an issuer.
 
 use quorate_client::{Access, AccessChange, ApiKey, Bytes, Client, Error, Issuer, LoginRule};
 use quorate_core::system::login::validate_key_set;

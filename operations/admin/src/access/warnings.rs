@@ -2,7 +2,7 @@
 //!
 //! They are asked for when a change is complete, so a failed read yields no warning instead of an error.
 //!
-//! Finds grants of the role `builder` that restrict nothing, because another role allows more.
+//! Among them are grants of the role `builder` that restrict nothing, because another role allows more.
 
 use quorate_base::time::clock;
 use quorate_client::{Access, Client, Credential, Grant, Issuer};

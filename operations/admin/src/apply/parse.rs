@@ -1,6 +1,6 @@
 //! Validates a file before anything is sent to a cluster. No error quotes the file, in which someone may have pasted a private key.
 //!
-//! The keys of the file. An unknown key is an error, because a misspelt restriction would otherwise widen access.
+//! An unknown key is an error, because a misspelt restriction would otherwise widen access.
 
 use std::path::Path;
 

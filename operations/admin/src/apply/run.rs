@@ -1,6 +1,6 @@
 //! Executes plans until the cluster matches the declaration.
 //!
-//! Applies roles for a controller, which runs unattended: a role that was revoked is left out, and holds up no other change.
+//! A controller runs unattended, so for it a role that was revoked is left out, and holds up no other change.
 
 use std::collections::BTreeMap;
 

@@ -4,7 +4,7 @@
 //! nothing new writes nothing. A round that fails while it writes drops its [`Writer`], so the next one recovers as it would after a
 //! crash.
 //!
-//! The metrics and the readiness of a continuous backup, for [`quorate_net::http::serve_monitoring`].
+//! Its metrics and its readiness are for [`quorate_net::http::serve_monitoring`].
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

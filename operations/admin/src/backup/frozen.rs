@@ -4,8 +4,8 @@
 //! complete or missing. **If we crash** before the rename, `DIR.unfinished` is left, and the next run continues with it,
 //! unless the archive is to be encrypted: its values are then staged under a key that dies with the process.
 //!
-//! The client reads each ledger from the backup as it would from an archive, so every entry is proven against the record of the drop.
-//! `_system` and the erasures come from the running cluster. **If we crash**, each archive is complete or missing.
+//! To rebuild an archive, the client reads its ledger from the backup as it would from an archive, so every entry is proven against the
+//! record of the drop. `_system` and the erasures come from the running cluster. **If we crash**, each archive is complete or missing.
 
 use std::fs;
 use std::io::{self, BufWriter};

@@ -4,7 +4,7 @@
 //! and their erasures up to the copied checkpoints are applied to all others. The backup therefore proves why each value is missing, and
 //! holds none whose erasure it records. If a trail erases a value that is copied later in the same round, the round fails.
 //!
-//! The erasures in rotated ledgers that a backup can prove, because it holds both the rotation and the erasure.
+//! A backup can prove an erasure in a rotated ledger if it holds both the rotation and the erasure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -1,6 +1,6 @@
 //! The upgrade step: hardens a running cluster unless it is hardened, and makes it require signed writes.
 //!
-//! What an administrator confirms before the upgrade step.
+//! An administrator confirms a review of its effects first.
 
 use prost::Message as _;
 use quorate_base::time::clock;

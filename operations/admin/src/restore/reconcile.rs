@@ -1,6 +1,6 @@
 //! Reads everything that a source has beyond the restored history, and reapplies its refusals.
 //!
-//! The erasures, untrusts and Sigstore refusals that one ledger has lost.
+//! For each ledger, those are the erasures, untrusts and Sigstore refusals that it has lost.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

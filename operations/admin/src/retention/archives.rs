@@ -3,7 +3,7 @@
 //! Nodes destroy a value when its stand-in is erased, but only after the ledger's rotation, and only in a cluster with signed writes.
 //! They hold the value of any earlier erasure until that is repeated, or the ledger is dropped.
 //!
-//! **If we crash**, the archive is complete or missing, and the ledger is whole or dropped. The same call completes the work.
+//! **If we crash** while a ledger is retired, the archive is complete or missing, and the ledger is whole or dropped. The same call completes the work.
 
 use std::path::Path;
 use std::{fs, io};

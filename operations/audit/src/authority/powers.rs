@@ -1,6 +1,6 @@
 //! What one state of a hardened cluster allows in ledgers other than `_system`.
 //!
-//! Verifies the signature in a transaction's metadata, in whichever form it is.
+//! The signature in a transaction's metadata is verified in whichever form it is.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,6 @@
 //! Invites a new node.
 //!
-//! Compares the cluster file in an invitation with the proven records of a hardened cluster.
-//!
+//! In a hardened cluster, the cluster file in an invitation is compared with the proven records.
 //! The leader supplies that file, and the new node verifies the whole history against it.
 
 use std::time::Duration;

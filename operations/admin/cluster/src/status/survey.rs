@@ -3,7 +3,7 @@
 //! Every replica is asked for its checkpoint over its own connection. A checkpoint counts when a quorum of the policy
 //! signed it and it is consistent with earlier ones; those that count are compared at one size.
 //!
-//! How far each replica has come between two surveys.
+//! Two surveys show how far each replica has come between them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
