@@ -14,11 +14,14 @@ impl Diagnose for Error {
             Self::Git(error) => error.diagnose(),
             Self::Image(error) => error.diagnose(),
             Self::Advisory(error) => error.diagnose(),
-            Self::Repository { .. } => Kind::Failed.advise("name a suite as apt://DIR/dists/SUITE, or a yum repository as yum://DIR; DIR may be an https URL",
+            Self::Repository { .. } => Kind::Failed.advise(
+                "name a suite as apt://DIR/dists/SUITE, or a yum repository as yum://DIR; DIR may be an https URL",
             ),
-            Self::KeyringNeeded { .. } => Kind::Invalid.advise("give the publisher's public key with --keyring FILE, or vouch for the metadata with --no-signature-check",
+            Self::KeyringNeeded { .. } => Kind::Invalid.advise(
+                "give the publisher's public key with --keyring FILE, or vouch for the metadata with --no-signature-check",
             ),
-            Self::RepositorySignature { .. } => Kind::Unverified.advise("check that --keyring has the publisher's current key, and that the mirror is complete and up to date",
+            Self::RepositorySignature { .. } => Kind::Unverified.advise(
+                "check that --keyring has the publisher's current key, and that the mirror is complete and up to date",
             ),
             Self::Receipt { .. } => {
                 Kind::Unverified.advise("`quorate policy show` shows whose signatures are required")
@@ -137,46 +140,52 @@ impl Diagnose for ImageError {
             format!("or pipe `{program} save {image}` into the same command with oci://-")
         };
         match self {
-        Self::InvalidName { program, .. } => Kind::Invalid.advise(format!("write {program}://NAME:TAG, {program}://NAME@sha256:HEX or {program}://ID"),
-        ),
-        Self::UnsupportedHost { program, image, .. } => {
-            Kind::Invalid.advise(format!("set it to unix://PATH, {}", piped(program, image)))
+            Self::InvalidName { program, .. } => Kind::Invalid.advise(
+                format!("write {program}://NAME:TAG, {program}://NAME@sha256:HEX or {program}://ID"),
+            ),
+            Self::UnsupportedHost { program, image, .. } => {
+                Kind::Invalid.advise(format!("set it to unix://PATH, {}", piped(program, image)))
+            }
+            Self::Export { program, variable, image, .. } => {
+                let next = format!(
+                    "the daemon must run and have the image (`{program} pull`); name another socket with \
+                     {variable}=unix://PATH, {}",
+                    piped(program, image)
+                );
+                Kind::Failed.advise(next)
+            }
+            Self::InvalidReference(_) => Kind::Invalid.advise(
+                "write registry://HOST/NAME:TAG or registry://HOST/NAME@sha256:HEX; credentials come from `docker login`",
+            ),
+            Self::NotInRegistry(_) => {
+                Kind::Failed.advise("check the name and the tag, and that the image was pushed")
+            }
+            Self::Denied { registry, .. } => {
+                let next =
+                    format!("check the name, and run `docker login {registry}` or `podman login {registry}`");
+                Kind::Failed.advise(next)
+            }
+            Self::Registry { .. } => Kind::Failed.advise(
+                "check the host, the port and HTTPS_PROXY; a private certificate authority belongs in \
+                 /etc/docker/certs.d/HOST/ca.crt or SSL_CERT_FILE",
+            ),
+            Self::RegistrySettings { .. } => Kind::Failed.advise(
+                "correct the file; DOCKER_CONFIG and REGISTRY_AUTH_FILE select other credential files",
+            ),
+            Self::Archive { .. } => Kind::Invalid.advise(
+                "`docker save` and `podman save` write one; it may be compressed with gzip, zstd, xz or bzip2",
+            ),
+            Self::NotFound { .. } => {
+                Kind::Invalid.advise("write oci://PATH:TAG or oci://PATH@sha256:HEX; oci://PATH means all")
+            }
+            Self::Malformed { .. } => Kind::Invalid.advise(
+                "name a container image: in a registry, an OCI layout, a skopeo directory, or an archive that \
+                 `docker save` or `podman save` wrote; oci://PATH:TAG takes one image of a layout",
+            ),
+            Self::Corrupt { .. } => {
+                Kind::Unverified.advise("do not run it; fetch it again from its source")
+            }
         }
-        Self::Export { program, variable, image, .. } => {
-            let next = format!(
-                "the daemon must run and have the image (`{program} pull`); name another socket with \
-                 {variable}=unix://PATH, {}",
-                piped(program, image)
-            );
-            Kind::Failed.advise(next)
-        }
-        Self::InvalidReference(_) => Kind::Invalid.advise("write registry://HOST/NAME:TAG or registry://HOST/NAME@sha256:HEX; credentials come from `docker login`",
-        ),
-        Self::NotInRegistry(_) => {
-            Kind::Failed.advise("check the name and the tag, and that the image was pushed")
-        }
-        Self::Denied { registry, .. } => {
-            let next =
-                format!("check the name, and run `docker login {registry}` or `podman login {registry}`");
-            Kind::Failed.advise(next)
-        }
-        Self::Registry { .. } => Kind::Failed.advise("check the host, the port and HTTPS_PROXY; a private certificate authority belongs in \
-             /etc/docker/certs.d/HOST/ca.crt or SSL_CERT_FILE",
-        ),
-        Self::RegistrySettings { .. } => Kind::Failed.advise("correct the file; DOCKER_CONFIG and REGISTRY_AUTH_FILE select other credential files",
-        ),
-        Self::Archive { .. } => Kind::Invalid.advise("`docker save` and `podman save` write one; it may be compressed with gzip, zstd, xz or bzip2",
-        ),
-        Self::NotFound { .. } => {
-            Kind::Invalid.advise("write oci://PATH:TAG or oci://PATH@sha256:HEX; oci://PATH means all")
-        }
-        Self::Malformed { .. } => Kind::Invalid.advise("name a container image: in a registry, an OCI layout, a skopeo directory, or an archive that \
-             `docker save` or `podman save` wrote; oci://PATH:TAG takes one image of a layout",
-        ),
-        Self::Corrupt { .. } => {
-            Kind::Unverified.advise("do not run it; fetch it again from its source")
-        }
-    }
     }
 }
 

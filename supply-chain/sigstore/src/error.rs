@@ -82,17 +82,23 @@ impl Diagnose for Error {
             Self::Notary(error) => error.diagnose(),
             Self::File(error) => error.diagnose(),
             Self::Invalid { .. } => Kind::Invalid.diagnosis(),
-            Self::Unverified(_) => Kind::Unverified.advise("check that the file is unchanged, and that you named the right key and log",
+            Self::Unverified(_) => Kind::Unverified.advise(
+                "check that the file is unchanged, and that you named the right key and log",
             ),
-            Self::NotProven(_) => Kind::Unverified.advise("check that the file is unchanged, and that the trusted root is the current one of the signer's Sigstore instance",
+            Self::NotProven(_) => Kind::Unverified.advise(
+                "check that the file is unchanged, and that the trusted root is the current one of the signer's Sigstore instance",
             ),
-            Self::NoLog(_) => Kind::Failed.advise("`quorate sigstore create` creates one, `quorate sigstore allow --trusted-root` needs none, and --log names another ledger",
+            Self::NoLog(_) => Kind::Failed.advise(
+                "`quorate sigstore create` creates one, `quorate sigstore allow --trusted-root` needs none, and --log names another ledger",
             ),
-            Self::NotLogged(_) => Kind::NotFound.advise("sign with this log's signing_config.json, or name another log with --log",
+            Self::NotLogged(_) => Kind::NotFound.advise(
+                "sign with this log's signing_config.json, or name another log with --log",
             ),
-            Self::Damaged(_) => Kind::Unverified.advise("`quorate audit --sigstore-log LEDGER` finds the transaction that damaged it",
+            Self::Damaged(_) => Kind::Unverified.advise(
+                "`quorate audit --sigstore-log LEDGER` finds the transaction that damaged it",
             ),
-            Self::ForeignCheckpoint(_) => Kind::Unverified.advise("keep the file as evidence: the log key is compromised, or the ledger has lost entries (docs/sigstore.md)",
+            Self::ForeignCheckpoint(_) => Kind::Unverified.advise(
+                "keep the file as evidence: the log key is compromised, or the ledger has lost entries (docs/sigstore.md)",
             ),
             Self::Lost(_) => Kind::NotFound.advise("sign again whatever it covered (docs/sigstore.md)"),
             Self::SignerRefused(_) => Kind::Denied.advise("`quorate sigstore signers` lists who may sign").because("signer_refused"),
