@@ -92,7 +92,7 @@ impl Diagnose for BackupError {
             Self::Client(error) => error.diagnose(),
             Self::Archive(error) => error.diagnose(),
             Self::File(error) => error.diagnose(),
-            Self::Bucket(_) => Kind::Invalid.advise("`quorate backup create --help` shows an example"),
+            Self::Bucket(error) => error.diagnose(),
             Self::DroppedMeanwhile(_) => Kind::Conflict.advise("run the command again"),
             Self::Incomplete(_) => Kind::Failed.advise(COMPLETE_IT),
             Self::RestorePending => {
