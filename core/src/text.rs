@@ -63,13 +63,17 @@ use decode_without_tables as decode;
 /// The same for browsers. Any decoder of `encoding_rs` links the tables of all its encodings, which every visitor would load.
 #[cfg(any(test, target_arch = "wasm32"))]
 fn decode_without_tables(file: &[u8]) -> (Cow<'_, str>, bool) {
-    let text = match file {
-        [0xff, 0xfe, rest @ ..] => String::from_utf16le_lossy(rest).into(),
-        [0xfe, 0xff, rest @ ..] => String::from_utf16be_lossy(rest).into(),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8_lossy(rest),
-    };
-    let is_malformed = text.contains(char::REPLACEMENT_CHARACTER);
-    (text, is_malformed)
+    match file {
+        [0xff, 0xfe, rest @ ..] => {
+            (String::from_utf16le_lossy(rest).into(), String::from_utf16le(rest).is_err())
+        }
+        [0xfe, 0xff, rest @ ..] => {
+            (String::from_utf16be_lossy(rest).into(), String::from_utf16be(rest).is_err())
+        }
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => {
+            (String::from_utf8_lossy(rest), str::from_utf8(rest).is_err())
+        }
+    }
 }
 
 /// Undoes other line ends, spaces at the end of lines, blank lines at the end, and a last line without its end. Everything else
@@ -113,7 +117,7 @@ pub(crate) fn encode_base64(bytes: &[u8]) -> String {
 mod tests {
     use super::*;
 
-    const WRITTEN: &str = "# caf\u{e9}\nkey value\n\n\u{2014} name\n";
+    const WRITTEN: &str = "# caf\u{e9} \u{fffd}\nkey value\n\n\u{2014} name\n";
 
     fn utf16(text: &str, bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
         text.encode_utf16().flat_map(bytes).collect()
