@@ -27,4 +27,5 @@ check "data of a556a73" ./format-1.sh "$quorate" format-1-a556a73.tar.zst
 check "data of 10e1df9" ./format-2.sh "$quorate" format-2-10e1df9.tar.zst
 check "application data of 756c345, and HTTP routes" ./apps.sh "$quorate" apps-756c345.tar.zst
 check "data of 0.3.0" ./hardened.sh check "$quorate" hardened-2e073e96.tar.zst
+QUORATE="$quorate" check "exit codes and JSON output" ./cli.sh
 ./surface.py check "$quorate" "$root" surface-2e073e96.txt
