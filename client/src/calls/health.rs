@@ -75,8 +75,14 @@ impl NodeHealth {
     #[must_use]
     pub fn is_well(&self) -> bool {
         let takes_part = |status: &Status| {
+            let may_be_stuck = match status.trouble() {
+                Trouble::FollowerStuck => true,
+                // A node of 0.3.0 does not name the cause of a limitation.
+                Trouble::Unspecified => !status.limitation.is_empty(),
+                _ => false,
+            };
             status.fault.is_empty()
-                && status.trouble() != Trouble::FollowerStuck
+                && !may_be_stuck
                 && !["stopped", "waiting"].contains(&status.role.as_str())
         };
         self.answer.as_ref().is_ok_and(takes_part)

@@ -514,10 +514,11 @@ mod tests {
     #[test]
     fn a_stuck_follower_does_not_count_as_healthy() {
         let stuck = Status { trouble: Trouble::FollowerStuck.into(), ..status(3, 1) };
-        assert_eq!(
-            quorum(&cluster([Some(status(1, 1)), Some(status(2, 1)), Some(stuck)])).verdict,
-            Verdict::Warn
-        );
+        let unexplained = Status { limitation: "x".into(), ..status(3, 1) };
+        for third in [stuck, unexplained] {
+            let nodes = cluster([Some(status(1, 1)), Some(status(2, 1)), Some(third)]);
+            assert_eq!(quorum(&nodes).verdict, Verdict::Warn);
+        }
     }
 
     #[test]
