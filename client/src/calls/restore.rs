@@ -1,15 +1,12 @@
-//! Finds out whether the cluster was restored, whether that was accepted, and whether this client has seen history that was lost.
+//! Finds out whether the cluster was restored, and whether that was accepted.
 //!
 //! Every node is asked, and one [proof](quorate_verifier::restore) decides. It bypasses the trust store and the age limits.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use prost::Message as _;
-use quorate_core::checkpoint::Checkpoint;
-use quorate_core::name::{ClusterOrigin, Origin};
 use quorate_core::note::SignedNote;
 use quorate_core::system::restore::{RESTORE_KEY, RestoreRecord};
 use quorate_proto::v1;
@@ -18,8 +15,6 @@ use quorate_verifier::{self as verify, restore_request};
 use super::system_records::unreadable;
 use crate::client::Client;
 use crate::error::{Error, Outcome};
-use crate::ledger::Ledger;
-use crate::options::CheckpointOptions;
 use crate::transport::Rpc as _;
 use crate::trust::Prover as _;
 
@@ -106,45 +101,5 @@ impl Client {
             }
         }
         Ok(pending.map_or(Survey::Undecided(last), Survey::Pending))
-    }
-}
-
-impl Ledger {
-    /// Returns a checkpoint of this ledger that the client trusted before a restore, unless all of them are proven to be part of
-    /// its present history.
-    ///
-    /// Earlier clusters are recognised by their name. That includes one that was restored from the same backup, and lost again.
-    ///
-    /// # Errors
-    /// [`Error`].
-    pub async fn lost_checkpoint(&self, restore: &RestoreRecord) -> Result<Option<Checkpoint>, Error> {
-        let cluster = self.client().cluster();
-        let previous: Vec<_> =
-            restore.previous.iter().filter_map(|it| ClusterOrigin::parse(it).ok()).collect();
-        let is_earlier = |old: &Checkpoint| {
-            Origin::parse(&old.origin).is_ok_and(|origin| {
-                let other = origin.cluster();
-                *other != *cluster && previous.iter().chain([cluster]).any(|it| it.name() == other.name())
-            })
-        };
-        let store = Arc::clone(&self.client().shared.trust);
-        let name = self.name().to_owned();
-        let stored = crate::archive::blocking(move || Ok(store.load_by_ledger(&name)?)).await?;
-        let earlier: Vec<_> = stored.iter().map(SignedNote::checkpoint).filter(|it| is_earlier(it)).collect();
-        if earlier.is_empty() {
-            return Ok(None);
-        }
-        let (session, accepted) =
-            self.single_ledger().accepted_checkpoint(CheckpointOptions::latest()).await?;
-        session.finish(&accepted).await?;
-        let current = accepted.checkpoint.certified.checkpoint();
-        for old in earlier {
-            let is_kept = (old.size, old.root) == (current.size, current.root)
-                || (old.size < current.size && session.state.prove_elsewhere(old, current).await.is_some());
-            if !is_kept {
-                return Ok(Some(old.clone()));
-            }
-        }
-        Ok(None)
     }
 }

@@ -24,7 +24,7 @@ use quorate_core::hash::{Hash, sha256};
 use quorate_core::note::SignedNote;
 
 use super::lock::{FileLock, retry_blocking};
-use super::store::{Attempt, Swap, TrustStore, is_of_ledger, may_replace};
+use super::store::{Attempt, Swap, TrustStore, may_replace};
 use crate::error::TrustError;
 
 /// First line of a file with a checkpoint.
@@ -116,25 +116,6 @@ impl TrustStore for FileTrust {
             got if got == origin => Ok(Some(note)),
             got => Err(damaged(&path, format!("it holds a checkpoint of {got}, not of {origin}"))),
         }
-    }
-
-    fn load_by_ledger(&self, ledger: &str) -> Result<Vec<SignedNote>, TrustError> {
-        let unlisted = |error| io_error("list", &self.directory, &error);
-        let entries = match fs::read_dir(&self.directory) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-            entries => entries.map_err(unlisted)?,
-        };
-        let suffix = format!("+{ledger}.trust");
-        let mut notes = Vec::new();
-        for entry in entries {
-            let entry = entry.map_err(unlisted)?;
-            let name = entry.file_name().to_string_lossy().into_owned();
-            // A name that begins with `_` ends with a hash, so it does not show its ledger.
-            if name.ends_with(&suffix) || (name.starts_with('_') && name.ends_with(".trust")) {
-                notes.extend(read_note(&entry.path())?.filter(|note| is_of_ledger(note, ledger)));
-            }
-        }
-        Ok(notes)
     }
 
     fn compare_and_swap(&self, expected: Option<&Checkpoint>, new: &SignedNote) -> Result<Swap, TrustError> {

@@ -52,13 +52,6 @@ impl TrustStore for ReadOnlyTrust {
         self.newest(origin, self.memory.load(origin)?)
     }
 
-    fn load_by_ledger(&self, ledger: &str) -> Result<Vec<SignedNote>, TrustError> {
-        let _no_fork = delay_forks();
-        let mut notes = self.files.as_ref().map_or(Ok(Vec::new()), |files| files.load_by_ledger(ledger))?;
-        notes.extend(self.memory.load_by_ledger(ledger)?);
-        Ok(notes)
-    }
-
     fn compare_and_swap(&self, expected: Option<&Checkpoint>, new: &SignedNote) -> Result<Swap, TrustError> {
         let _no_fork = delay_forks();
         let origin = &new.checkpoint().origin;

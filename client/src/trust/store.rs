@@ -23,17 +23,6 @@ pub trait TrustStore: std::fmt::Debug + Send + Sync {
     /// that satisfies the policy.
     fn load(&self, origin: &str) -> Result<Option<SignedNote>, TrustError>;
 
-    /// Returns the stored checkpoints of the ledgers with this name, in all clusters. After a restore, they show whether the client
-    /// has seen history that was lost.
-    ///
-    /// A store need not list them. Then a gate that uses it refuses after a restore only if the cluster is hardened.
-    ///
-    /// # Errors
-    /// [`TrustError`] if the store cannot be read.
-    fn load_by_ledger(&self, _ledger: &str) -> Result<Vec<SignedNote>, TrustError> {
-        Ok(Vec::new())
-    }
-
     /// Stores a newer checkpoint if the stored one is still `expected`, that is, has the same origin, size and root.
     /// `None` means that none is stored. When this returns [`Swap::Done`], the checkpoint must be durable.
     ///
@@ -173,11 +162,6 @@ pub(super) fn may_replace(
     }
 }
 
-/// Whether a checkpoint belongs to a ledger with this name.
-pub(super) fn is_of_ledger(note: &SignedNote, ledger: &str) -> bool {
-    note.checkpoint().origin.rsplit_once('/').is_some_and(|(_, name)| name == ledger)
-}
-
 /// A store in memory forgets memos beyond this total length.
 const MEMO_BYTES: usize = 16 << 20;
 
@@ -215,11 +199,6 @@ impl TrustStore for MemoryTrust {
 
     fn load(&self, origin: &str) -> Result<Option<SignedNote>, TrustError> {
         Ok(self.checkpoints.lock().unwrap_or_else(PoisonError::into_inner).get(origin).cloned())
-    }
-
-    fn load_by_ledger(&self, ledger: &str) -> Result<Vec<SignedNote>, TrustError> {
-        let checkpoints = self.checkpoints.lock().unwrap_or_else(PoisonError::into_inner);
-        Ok(checkpoints.values().filter(|note| is_of_ledger(note, ledger)).cloned().collect())
     }
 
     fn compare_and_swap(&self, expected: Option<&Checkpoint>, new: &SignedNote) -> Result<Swap, TrustError> {
