@@ -2,6 +2,10 @@
 //!
 //! Authority is checked against the state after the block's earlier requests. A leader therefore gains nothing by putting a request
 //! into the same block as the hardening or the revocation that forbids it.
+//!
+//! The approval of a removal must reach the clients.
+//! The leader completes a removal without a signature. If it could omit the approval, or combine the removal with another change,
+//! it could make every client refuse the new set.
 
 use prost::{Message as _, bytes::Bytes};
 use quorate_core::{
@@ -11,14 +15,16 @@ use quorate_core::{
     position::{LogIndex, Micros},
     system::{
         access::{ANONYMOUS, CLUSTER, OPERATOR, Right},
+        epochs::COSIGNERS_KEY,
         hardening::{
             AdminMeta, AdminSignature, HardeningError, RecordWrite, SystemTransaction, SystemView,
             request_digest, writes_subject,
         },
+        nodes::{NODE_PREFIX, NodeRecord, NodeState},
     },
 };
 
-use crate::{access::Denial, block::Request, judge::Facts, removal, signatures};
+use crate::{access::Denial, block::Request, judge::Facts, signatures};
 
 /// Whether the author of a request is proven by a signature, and not only claimed by the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,7 +54,7 @@ pub(crate) fn authorise_records(
     let writes: Vec<RecordWrite> = writes.collect();
     let is_signed =
         view.authorise(&SystemTransaction { index, time, author: &request.author, writes: &writes })?;
-    removal::check_pending(view, request)?;
+    check_pending(view, request)?;
     Ok(is_signed)
 }
 
@@ -199,4 +205,31 @@ fn check_unsigned_author(view: &SystemView<'_>, request: &Request) -> Result<(),
         return Ok(());
     }
     Err(HardeningError::UnknownAuthor { author: author.to_owned() })
+}
+
+/// While a node is leaving, no other may start to leave, and the next set must remove it and carry its approval.
+fn check_pending(view: &SystemView<'_>, request: &Request) -> Result<(), HardeningError> {
+    let leaving = view.nodes.values().find(|node| node.standing() == NodeState::Leaving);
+    let Some(leaving) = leaving.filter(|_| view.hardening.is_some()) else { return Ok(()) };
+    let mut puts = request.writes.iter().filter_map(|write| Some((&write.key, write.put.as_ref()?)));
+    let nodes: Vec<NodeRecord> = puts
+        .clone()
+        .filter(|(key, _)| key.starts_with(NODE_PREFIX))
+        .filter_map(|(_, put)| NodeRecord::decode(put.value.clone()).ok())
+        .collect();
+    let is_allowed = match puts.find(|(key, _)| *key == COSIGNERS_KEY) {
+        Some((_, set)) => {
+            let is_removal =
+                |node: &NodeRecord| node.node_id == leaving.node_id && node.standing() == NodeState::Removed;
+            set.attributes == leaving.approval && matches!(nodes.as_slice(), [node] if is_removal(node))
+        }
+        None => nodes.iter().all(|node| node.standing() != NodeState::Leaving),
+    };
+    is_allowed.then_some(()).ok_or_else(|| HardeningError::InvalidRecord {
+        key: COSIGNERS_KEY.escape_ascii().to_string(),
+        problem: format!(
+            "node {} is leaving, so the next change must remove it and carry its approval",
+            leaving.node_id
+        ),
+    })
 }

@@ -31,7 +31,6 @@ pub mod marks;
 mod open_ledger;
 pub mod outcome;
 pub mod registry;
-mod removal;
 pub mod renewal;
 pub mod replay;
 mod seals;

@@ -58,10 +58,7 @@ use quorate_core::{
     trail,
 };
 
-use self::{
-    decode::{check_features, decode, shown},
-    records::{check_ledger, check_settings},
-};
+use self::records::{check_features, check_ledger, check_settings, decode, shown};
 use crate::{
     block::{Put, Request, Write},
     features::{Features, SINGLE_SIGN_ON},
@@ -72,13 +69,9 @@ use crate::{
     view::{ClusterState, LedgerHead, Settings},
 };
 
-mod decode;
 mod records;
 
-pub use self::{
-    decode::Unreadable,
-    records::{MAX_VALUE_LEN, SETTINGS_KEY, SettingsRecord},
-};
+pub use self::records::{MAX_VALUE_LEN, SETTINGS_KEY, SettingsRecord, Unreadable};
 pub use crate::{
     features::{FEATURES_KEY, FeaturesRecord},
     registry::{COSIGNERS_KEY, Cosigner, CosignerSet},

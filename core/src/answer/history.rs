@@ -9,7 +9,7 @@ use getter_methods::Getters;
 use super::bundle::Proven;
 use super::contents::{Content, Contents};
 use super::error::{AnswerError, key_text};
-use super::range::Direction;
+use super::scan::Direction;
 use super::transaction::{IncludedTransaction, ProvenWrite};
 use crate::position::{LogIndex, Revision};
 

@@ -33,7 +33,6 @@ mod commit;
 mod contents;
 mod error;
 mod history;
-mod range;
 mod reading;
 mod scan;
 mod state;
@@ -45,9 +44,8 @@ pub use commit::{AddedToOperation, CommitAnswer, RebuiltTransaction, SentOperati
 pub use contents::{Content, Contents, TrailErasures};
 pub use error::AnswerError;
 pub use history::{HistoryCursor, HistoryEntry, HistoryPage};
-pub use range::{Direction, KeyRange};
 pub use reading::{Absent, Erased, Reading, Value};
-pub use scan::{Page, Scan};
+pub use scan::{Direction, KeyRange, Page, Scan};
 pub use state::CertifiedState;
 pub use transaction::{
     IncludedOperation, IncludedTransaction, LeafProof, Meta, ProvenWrite, RevealedOperation, TransactionProof,

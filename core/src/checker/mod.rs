@@ -8,8 +8,8 @@
 
 mod block;
 mod rule;
-mod transaction;
 
-pub use block::{Changes, CheckError, LedgerState, Newest, Predecessor, Write, check_block, check_frame};
+pub use block::{
+    Changes, CheckError, LedgerState, Newest, Predecessor, Transaction, Write, check_block, check_frame,
+};
 pub use rule::{KeyRule, Rule, Violation};
-pub use transaction::Transaction;

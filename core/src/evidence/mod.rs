@@ -26,13 +26,10 @@
 //!
 //! A disagreement that is not signed by known keys is an error, not evidence: anybody could have made it.
 
-mod conviction;
 mod error;
-mod json;
 mod make;
 mod verify;
 
-pub use conviction::NodeKeys;
 pub use error::EvidenceError;
 pub use make::{Evidence, EvidenceKind};
-pub use verify::{Culprit, Keys, Verdict};
+pub use verify::{Culprit, Keys, NodeKeys, Verdict};

@@ -24,14 +24,10 @@
 //! the digests in the leaf, or by the rule that there is only one encoding. A value that was erased is missing
 //! from later receipts; an old receipt still has it.
 
-mod artifact;
 mod error;
 mod file;
-mod message;
 mod verified;
 
-pub use artifact::{Artifact, NamedBy};
 pub use error::ReceiptError;
-pub use file::Receipt;
-pub use message::{ReceiptExtra, RevealedOperation, TransactionMeta};
-pub use verified::{StateReceipt, TransactionReceipt, VerifiedReceipt};
+pub use file::{Receipt, ReceiptExtra, RevealedOperation, TransactionMeta};
+pub use verified::{Artifact, NamedBy, StateReceipt, TransactionReceipt, VerifiedReceipt};

@@ -27,7 +27,6 @@
 
 mod bits;
 mod crit_tree;
-mod edit;
 mod encoding;
 mod leaf;
 mod prove;
@@ -36,8 +35,7 @@ mod sorted;
 mod verify;
 
 pub use bits::{BitPrefix, Bits, first_difference};
-pub use crit_tree::{CritTree, Located, NodeRef, OpenedRef, StateTip, Tip};
-pub use edit::Edit;
+pub use crit_tree::{CritTree, Edit, Located, NodeRef, OpenedRef, StateTip, Tip};
 pub use leaf::{StateLeaf, StateLeafError, StateTreeError, branch_hash, leaf_hash};
 pub use prove::{Opened, Walk, prove};
 pub use query::{KeyRange, Query, QueryBits};

@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 
-use super::node::{NodeReader, TreeError, join, peaks, read};
+use super::path::{NodeReader, TreeError, join, peaks, read};
 use crate::hash::{Hash, empty_root, node_hash};
 use crate::position::{LogIndex, TreeSize};
 

@@ -1,6 +1,6 @@
 //! A log tree with all its nodes in memory.
 
-use super::node::{NodeReader, at_level, peaks};
+use super::path::{NodeReader, at_level, peaks};
 use crate::hash::{Hash, empty_root, leaf_hash, node_hash};
 use crate::position::{LogIndex, TreeSize};
 

@@ -18,10 +18,8 @@ pub mod tile;
 
 mod frontier;
 mod memory;
-mod node;
 mod path;
 
 pub use frontier::{Frontier, FrontierError};
 pub use memory::{MemoryTree, MissingNode};
-pub use node::{NodeReader, TreeError};
-pub use path::{consistency_path, inclusion_path, root_at};
+pub use path::{NodeReader, TreeError, consistency_path, inclusion_path, root_at};

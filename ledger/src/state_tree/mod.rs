@@ -32,27 +32,20 @@
 //!
 //! Nested keys can make a tree 9,217 branches deep, so nothing above the buckets recurses.
 
-mod assemble;
 mod bucket;
-mod budget;
 mod builder;
 mod cache;
-mod check;
 mod node;
 mod packed;
 mod plan;
-mod prefetch;
 mod rebuild;
 mod snapshot;
-mod spares;
 mod table;
 mod trees;
 mod update;
 mod version;
-mod walk;
 
 pub use bucket::{LeafOperation, MAX_BUCKET_KEYS};
-pub use budget::{BUCKET_BUDGET, LARGEST_BUCKET_KEYS};
-pub use snapshot::{InMemory, LeafReader, StateTreeSnapshot};
+pub use cache::{BUCKET_BUDGET, LARGEST_BUCKET_KEYS};
+pub use snapshot::{InMemory, LeafReader, StateTreeSnapshot, StateTreeWalk, WalkNode};
 pub use trees::{StateTree, StateTreeStats, StateTrees};
-pub use walk::{StateTreeWalk, WalkNode};

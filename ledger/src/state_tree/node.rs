@@ -3,7 +3,7 @@
 //! A node is a number in a table, and its parent has its hash. So a write neither reads nor changes the nodes beside its path, most of
 //! which are in none of the processor's caches.
 //!
-//! Contract: only the thread that updates the tree writes, and only to [nodes that no version has](super::spares). Others see them
+//! Contract: only the thread that updates the tree writes, and only to [nodes that no version has](super::builder::Spares). Others see them
 //! through a version that is handed over afterwards, which orders their loads.
 
 use std::{

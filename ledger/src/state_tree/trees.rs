@@ -6,13 +6,11 @@ use quorate_core::{entry::Operation, hash::Hash, position::LogIndex};
 
 use super::{
     bucket::{LeafOperation, key_of},
-    budget::{BUCKET_BUDGET, Budget, Share},
-    builder::Builder,
-    cache::Cache,
+    builder::{Builder, Spares},
+    cache::{BUCKET_BUDGET, Budget, Cache, Share},
     node::Nodes,
     rebuild::{Rebuild, Rebuilt},
     snapshot::{LeafReader, StateTreeSnapshot},
-    spares::Spares,
     update::{Cursor, Update},
     version::Version,
 };

@@ -3,20 +3,23 @@
 //! The changed leaves come in key order. A cursor moves from slot to slot; a slot is where a bucket hangs or will hang. On
 //! the way up it rebuilds and hashes each branch once; on the way down it remembers the branches it opened. The old version
 //! is never changed, so an error leaves it as it was, and readers may keep it as long as they like.
+//!
+//! [`assemble`] builds buckets from leaves in key order, and the branches above them where one bucket is not enough.
+//! The tree over sorted keys is the Cartesian tree of the first bits at which neighbours differ, so one pass with a
+//! stack builds it bottom-up.
+
+use std::ops::Range;
 
 use quorate_core::{position::LogIndex, state_tree::first_difference};
 
 use super::{
-    assemble::assemble,
     bucket::{LeafOperation, key_of, merge},
-    builder::{Builder, NewBucket, Subtree, USUAL_BRANCHES},
+    builder::{Builder, NewBucket, Replaced, Subtree, USUAL_BRANCHES},
     cache::{Contents, Stub},
     node::Link,
-    packed::NewLeaves,
-    prefetch::GROUP,
+    packed::{Leaf, NewLeaves},
     snapshot::{LeafReader, StateTreeSnapshot},
-    spares::Replaced,
-    version::bit,
+    version::{GROUP, bit},
 };
 use crate::{effects::BucketChange, error::StateTreeError, view::LeafSource};
 
@@ -218,6 +221,68 @@ impl<'a, 's, S: LeafSource> Cursor<'a, 's, S> {
             *buckets += 1;
             let stub = Stub { born, count, contents: Contents::Leaves(leaves) };
             nodes.buckets.put(subtree.link.node.number(), stub);
+        }
+    }
+}
+
+/// Builds the subtree over [merged](super::bucket::merge) leaves: at least one, perhaps more than the `limit` of one bucket.
+fn assemble(leaves: Vec<Leaf<'_>>, limit: usize, builder: &mut Builder<'_>) -> Subtree {
+    let mut assembly = Assembly { leaves, limit, builder };
+    let whole = assembly.whole();
+    assembly.seal(whole)
+}
+
+/// A subtree under construction.
+enum Piece {
+    /// Leaves that fit a bucket, perhaps only a part of one.
+    Inside(Range<usize>),
+    /// More leaves than fit a bucket.
+    Upper(Subtree),
+}
+
+struct Assembly<'a, 't> {
+    leaves: Vec<Leaf<'a>>,
+    limit: usize,
+    builder: &'a mut Builder<'t>,
+}
+
+impl Assembly<'_, '_> {
+    /// The piece that has all leaves.
+    fn whole(&mut self) -> Piece {
+        if self.leaves.len() <= self.limit {
+            return Piece::Inside(0..self.leaves.len());
+        }
+        let mut open: Vec<(u16, Piece)> = Vec::new();
+        let mut last = Piece::Inside(0..1);
+        for at in 1..self.leaves.len() {
+            let d = self.leaves[at - 1].d;
+            while let Some((deeper, left)) = open.pop_if(|(other, _)| *other > d) {
+                last = self.combine(deeper, left, last);
+            }
+            open.push((d, last));
+            last = Piece::Inside(at..at + 1);
+        }
+        open.into_iter().rfold(last, |right, (d, left)| self.combine(d, left, right))
+    }
+
+    /// The branch over two pieces whose keys differ first at bit `d`.
+    fn combine(&mut self, d: u16, left: Piece, right: Piece) -> Piece {
+        match (left, right) {
+            (Piece::Inside(left), Piece::Inside(right)) if left.len() + right.len() <= self.limit => {
+                Piece::Inside(left.start..right.end)
+            }
+            (left, right) => {
+                let (left, right) = (self.seal(left), self.seal(right));
+                Piece::Upper(self.builder.branch(d, left, right))
+            }
+        }
+    }
+
+    /// Closes a piece: what fits a bucket becomes one.
+    fn seal(&mut self, piece: Piece) -> Subtree {
+        match piece {
+            Piece::Upper(subtree) => subtree,
+            Piece::Inside(range) => self.builder.bucket(&mut self.leaves[range]),
         }
     }
 }

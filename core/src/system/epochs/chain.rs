@@ -1,17 +1,21 @@
 //! Following the chain, link by link.
+//!
+//! An administrator's approval of a removal is an [`AdminSignature`] in the attributes of the cosigner set without the node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::approval::approver;
+use prost::Message as _;
+
 use super::document::{COSIGNERS_KEY, CosignerSet, Member};
 use super::error::EpochError;
 use crate::answer::{Bundle, Proven, Reading};
-use crate::hash::Hash;
+use crate::hash::{Hash, sha256};
 use crate::key::VerifierKey;
-use crate::name::ClusterOrigin;
+use crate::name::{ClusterOrigin, LedgerName};
 use crate::note::SignedNote;
 use crate::policy::{Policy, ReplaceError};
 use crate::position::{Epoch, NodeId};
+use crate::system::hardening::AdminSignature;
 
 /// What proves the step from one set to the next. Unverified.
 #[derive(Debug, Clone)]
@@ -238,4 +242,31 @@ impl Tolerance {
     fn at_most(self, limit: Self) -> Self {
         Self { to_forge: self.to_forge.min(limit.to_forge), to_fork: self.to_fork.min(limit.to_fork) }
     }
+}
+
+/// What an administrator signs, for the origin of `_system`, to approve that the set after that of `epoch` lacks `node`.
+///
+/// ```text
+/// H("removal\n" ‖ epoch u64 ‖ node id u64)
+/// ```
+#[must_use]
+pub fn removal_subject(epoch: Epoch, node: NodeId) -> Hash {
+    sha256(&[b"removal\n", &epoch.get().to_be_bytes(), &node.to_be_bytes()])
+}
+
+/// The ID of the key that approved the change from `old`, the set of `epoch`, to `new`. An approval covers one removal, and no
+/// other change of the members.
+fn approver(
+    attributes: &[u8],
+    cluster: &ClusterOrigin,
+    epoch: Epoch,
+    old: &[Member],
+    new: &[Member],
+) -> Option<Hash> {
+    let removed = old.iter().find(|member| !new.contains(member))?;
+    if !old.iter().filter(|member| *member != removed).eq(new) {
+        return None;
+    }
+    let signature = AdminSignature::decode(attributes).ok()?;
+    signature.verify(&cluster.ledger(&LedgerName::system()), &removal_subject(epoch, removed.node)).ok()
 }

@@ -20,12 +20,10 @@
 //! What this cannot see: whether there is a later set. And whoever holds enough keys of an old set can write
 //! another history for a client that stopped there, so the keys of nodes that left must be destroyed.
 
-mod approval;
 mod chain;
 mod document;
 mod error;
 
-pub use approval::removal_subject;
-pub use chain::{EpochChain, EpochLink, membership_file_name};
+pub use chain::{EpochChain, EpochLink, membership_file_name, removal_subject};
 pub use document::{COSIGNERS_KEY, Cosigner, CosignerSet, Member};
 pub use error::EpochError;

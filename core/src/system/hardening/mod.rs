@@ -11,7 +11,6 @@
 //! [attestations](crate::system::login::Attestation) of a majority.
 
 mod error;
-mod invitation;
 mod record;
 mod rules;
 mod signature;
@@ -20,11 +19,10 @@ mod view;
 
 pub use crate::authorship::{request_digest, writes_subject};
 pub use error::HardeningError;
-pub use invitation::InvitationKey;
 pub use record::{
     AdminKey, HARDENING_KEY, HardeningRecord, MAX_ADMIN_KEYS, MAX_SIGNED_LEDGERS, MAX_UNSIGNED,
 };
-pub use rules::SystemTransaction;
+pub use rules::{InvitationKey, SystemTransaction};
 pub use signature::{
     ADMIN_SIGNATURE_KEY, AdminMeta, AdminPublicKey, AdminSignature, RecordWrite, SIGNATURE_LIFETIME,
     records_subject,

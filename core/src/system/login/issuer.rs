@@ -1,13 +1,18 @@
 //! Issuers: the identity providers and certificate authorities whose tokens and certificates a cluster accepts.
+//! Their rules map the claims of a token, or the names in a certificate, to a principal.
+//!
+//! A JWK set (RFC 7517) is checked before it is stored in `_system`, which is permanent and readable by every principal.
+//!
+//! The list of identity providers through which people log in is public.
+//! A client reads it with a proof before it has logged in. If it took one node's word instead, that node could name the client ID of
+//! another service, and so obtain the person's token for that service.
 
 use std::collections::BTreeSet;
 
 use prost::{Message, bytes::Bytes};
+use serde_json::Value;
 
-use super::{
-    rule::{CERTIFICATE_NAMES, ClaimPattern, LoginRule},
-    token::{Token, TokenError, audience_for},
-};
+use super::token::{Token, TokenError, audience_for};
 use crate::{
     hash::Hash,
     name::ClusterId,
@@ -378,4 +383,162 @@ pub enum IssuerError {
 #[error("{url:?}: expected https://host[:port][/path]; http:// only for a server on this machine")]
 pub struct UrlError {
     url: String,
+}
+
+/// The private members of RSA, elliptic curve and symmetric keys (RFC 7518 §6).
+const PRIVATE_MEMBERS: [&str; 8] = ["d", "p", "q", "dp", "dq", "qi", "oth", "k"];
+
+/// Why a text cannot be stored as the keys of an issuer. The messages never quote the text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum KeySetError {
+    #[error("keys: not a JWK set, which is a JSON object with a list named \"keys\"")]
+    Malformed,
+    #[error("keys: the JWK set is empty")]
+    Empty,
+    #[error("keys: the JWK set contains a private key (member {0:?}), which every principal could read")]
+    Private(&'static str),
+}
+
+/// Checks that a text is a JWK set with at least one key, and without private members.
+///
+/// # Errors
+/// [`KeySetError`].
+pub fn validate_key_set(text: &str) -> Result<(), KeySetError> {
+    let set: Value = serde_json::from_str(text).map_err(|_| KeySetError::Malformed)?;
+    let keys = set.get("keys").and_then(Value::as_array).ok_or(KeySetError::Malformed)?;
+    let is_present =
+        |member: &&str| keys.iter().any(|key| key.get(member).is_some_and(|value| !value.is_null()));
+    match PRIVATE_MEMBERS.into_iter().find(is_present) {
+        Some(member) => Err(KeySetError::Private(member)),
+        None if keys.is_empty() => Err(KeySetError::Empty),
+        None => Ok(()),
+    }
+}
+
+/// The key of the [`ProvidersRecord`].
+pub const PROVIDERS_KEY: &[u8] = b"providers";
+
+/// The issuers that have a client ID, without their rules.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct ProvidersRecord {
+    /// Ordered by name.
+    #[prost(message, repeated, tag = "1")]
+    pub providers: Vec<Provider>,
+}
+
+/// What a client needs for the OAuth 2.0 device flow (RFC 8628). The fields are those of the [`IssuerRecord`].
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Provider {
+    /// The name of the issuer.
+    #[prost(string, tag = "1")]
+    pub name: String,
+    /// The issuer URL.
+    #[prost(string, tag = "2")]
+    pub url: String,
+    /// The OAuth client ID.
+    #[prost(string, tag = "3")]
+    pub client_id: String,
+    /// The scopes to request, separated by spaces.
+    #[prost(string, tag = "4")]
+    pub scopes: String,
+    /// The client secret, if the provider requires one. Such a secret is on every user's machine, so it is not confidential.
+    #[prost(string, tag = "5")]
+    pub client_secret: String,
+}
+
+impl ProvidersRecord {
+    /// Lists those of the issuers that are enabled and have a client ID.
+    pub fn of<'a>(issuers: impl IntoIterator<Item = &'a IssuerRecord>) -> Self {
+        let issuers = issuers.into_iter().filter(|issuer| issuer.is_enabled() && issuer.is_for_people());
+        let providers = issuers.map(|issuer| {
+            let IssuerRecord { name, url, client_id, scopes, client_secret, .. } = issuer.clone();
+            Provider { name, url, client_id, scopes, client_secret }
+        });
+        Self { providers: providers.collect() }
+    }
+}
+
+/// The names in a certificate that a rule can match: three kinds of subject alternative name, then the subject's common name,
+/// organisation and organisational unit.
+pub const CERTIFICATE_NAMES: [&str; 6] = ["uri", "dns", "email", "cn", "o", "ou"];
+
+/// Maps a token or certificate that matches all of the patterns to a principal.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct LoginRule {
+    /// The name of the principal.
+    #[prost(string, tag = "1")]
+    pub principal: String,
+    /// At least one.
+    #[prost(message, repeated, tag = "2")]
+    pub claims: Vec<ClaimPattern>,
+}
+
+/// A claim that a token must contain, or a name that a certificate must contain.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct ClaimPattern {
+    /// The claim, such as `repository` or `realm_access.roles`, or one of [`CERTIFICATE_NAMES`].
+    #[prost(string, tag = "1")]
+    pub name: String,
+    /// The exact value, or a prefix followed by `*`. A DNS name takes a wildcard as its first label instead.
+    #[prost(string, tag = "2")]
+    pub value: String,
+}
+
+impl LoginRule {
+    pub(super) fn matches_token(&self, token: &Token<'_>) -> bool {
+        self.matches(|pattern| token.values(&pattern.name).iter().any(|value| pattern.matches(value)))
+    }
+
+    pub(super) fn matches_certificate(&self, names: &[(&str, String)]) -> bool {
+        self.matches(|pattern| {
+            let mut values = names.iter().filter(|(kind, _)| *kind == pattern.name).map(|(_, value)| value);
+            values.any(
+                |value| if pattern.is_dns() { pattern.matches_dns(value) } else { pattern.matches(value) },
+            )
+        })
+    }
+
+    fn matches(&self, is_met: impl Fn(&ClaimPattern) -> bool) -> bool {
+        !self.claims.is_empty() && self.claims.iter().all(is_met)
+    }
+}
+
+impl ClaimPattern {
+    pub(super) fn is_valid_for_tokens(&self) -> bool {
+        !self.name.is_empty() && is_literal(self.value.strip_suffix('*').unwrap_or(&self.value))
+    }
+
+    pub(super) fn is_valid_for_certificates(&self) -> bool {
+        // A prefix would be unsafe for DNS names: anyone can own `app.example.attacker.example`.
+        if self.is_dns() {
+            return is_literal(self.value.strip_prefix("*.").unwrap_or(&self.value));
+        }
+        CERTIFICATE_NAMES.contains(&self.name.as_str()) && self.is_valid_for_tokens()
+    }
+
+    fn is_dns(&self) -> bool {
+        self.name == "dns"
+    }
+
+    fn matches(&self, value: &str) -> bool {
+        match self.value.strip_suffix('*') {
+            Some(prefix) => value.starts_with(prefix),
+            None => value == self.value,
+        }
+    }
+
+    fn matches_dns(&self, name: &str) -> bool {
+        match self.value.strip_prefix("*.") {
+            Some(domain) => {
+                name.split_once('.').is_some_and(|(_, parent)| parent.eq_ignore_ascii_case(domain))
+            }
+            None => name.eq_ignore_ascii_case(&self.value),
+        }
+    }
+}
+
+fn is_literal(text: &str) -> bool {
+    !text.is_empty() && !text.contains('*')
 }

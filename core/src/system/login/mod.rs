@@ -5,24 +5,21 @@
 //! the key, or the key was announced in `_system` under the [`TokenId`], of which the first announcement counts. The token buys a
 //! credential for that key and for no other.
 
-mod attestation;
 mod issuer;
-mod key_set;
 mod owner;
-mod providers;
 mod record;
-mod rule;
 #[cfg(test)]
 mod tests;
 mod token;
 
-pub use attestation::{LoginStatement, attestations_needed};
 pub use issuer::{
-    ISSUER_PREFIX, IssuerError, IssuerRecord, MAX_KEYS, UrlError, is_same_issuer, issuer_key, validate_url,
+    CERTIFICATE_NAMES, ClaimPattern, ISSUER_PREFIX, IssuerError, IssuerRecord, KeySetError, LoginRule,
+    MAX_KEYS, PROVIDERS_KEY, Provider, ProvidersRecord, UrlError, is_same_issuer, issuer_key,
+    validate_key_set, validate_url,
 };
-pub use key_set::{KeySetError, validate_key_set};
 pub use owner::{is_public_provider, names_owner};
-pub use providers::{PROVIDERS_KEY, Provider, ProvidersRecord};
-pub use record::{Attestation, LoginError, LoginMeta, LoginRecord, MAX_LOGIN, MAX_TOKEN_LIFE};
-pub use rule::{CERTIFICATE_NAMES, ClaimPattern, LoginRule};
+pub use record::{
+    Attestation, LoginError, LoginMeta, LoginRecord, LoginStatement, MAX_LOGIN, MAX_TOKEN_LIFE,
+    attestations_needed,
+};
 pub use token::{LOGIN_PREFIX, Token, TokenError, TokenId, audience_for};

@@ -14,11 +14,9 @@
 
 mod nodes;
 mod path;
-mod reader;
 
-pub use nodes::{Tile, TileFull};
+pub use nodes::{Tile, TileError, TileFull, TileReader, TileSource};
 pub use path::{MAX_LEVEL, TileKind, TilePath, TilePathError};
-pub use reader::{TileError, TileReader, TileSource};
 
 /// Levels of the tree in one tile.
 pub const HEIGHT: u8 = 8;

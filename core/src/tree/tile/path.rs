@@ -7,7 +7,7 @@ use getter_methods::Getters;
 
 use super::{HEIGHT, WIDTH};
 use crate::position::TreeSize;
-use crate::tree::node::at_level;
+use crate::tree::path::at_level;
 
 /// The highest tile level that a tree can have: its hashes stand for 2^56 leaves each.
 pub const MAX_LEVEL: u8 = 7;
