@@ -29,24 +29,21 @@ mod entry;
 mod error;
 mod fixed;
 mod item;
-mod open_rules;
 mod precondition;
 mod range;
 #[cfg(feature = "grpc")]
 mod status;
 #[cfg(test)]
 mod tests;
-mod transaction;
 
 pub use access_change::{ExpectedRevision, InvalidChange, PlannedRecord, access_records, hardening_records};
-pub use access_list::list_access;
+pub use access_list::{OpenRule, list_access, refuse_open_rules};
 pub use checkpoint::{CheckpointParts, LeafAt};
 pub use decoded::decode_entry;
 pub use entry::EntryParts;
 pub use error::{WireError, WireProblem};
 pub use fixed::{path_from_wire, path_to_wire, salt_from_wire};
 pub use item::ItemParts;
-pub use open_rules::{OpenRule, refuse_open_rules};
 pub use precondition::InvalidCondition;
 #[cfg(feature = "grpc")]
 pub use status::{detail, status};

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use quorate_core::answer::{Contents, TransactionProof};
 use quorate_core::position::LogIndex;
 
+use super::entry::optional;
 use super::fixed::owned;
-use super::transaction::optional;
 use super::{WireError, decoded};
 use crate::v1::{self, KeyState};
 

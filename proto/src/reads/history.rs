@@ -13,7 +13,7 @@ use quorate_core::{
 };
 
 use super::{
-    prover::Prover,
+    reader::Prover,
     scan::PAGE_BYTES,
     storage::{AsOf, Held, ReadProblem, Storage},
 };

@@ -6,13 +6,11 @@
 //! Nothing here is verified. The client verifies every response, wherever it was built.
 
 mod history;
-mod prover;
 mod reader;
 mod scan;
 mod storage;
 
 pub use history::{HistoryPage, HistoryQuery};
-pub use prover::Prover;
-pub use reader::Reader;
+pub use reader::{Prover, Reader};
 pub use scan::{MAX_PAGE, ScanPage, page_limit, rest_of};
 pub use storage::{AsOf, Held, Newest, ReadProblem, Storage};
