@@ -3,6 +3,8 @@
 //! When all nodes move at once, none finds the others at the recorded addresses. `quorate member move --stopped` writes this
 //! file. An entry counts where it is later than the node's record in `_system`. The first leader records it there
 //! (`quorate_node::membership`), and from then on the file says nothing new; it may stay.
+//!
+//! The host names by which a node is reached are found here too.
 
 use std::{
     collections::BTreeMap,
@@ -11,9 +13,12 @@ use std::{
 };
 
 use quorate_core::{position::NodeId, text};
+use quorate_net::{reachable, tls::files};
+use rustls_pki_types::{CertificateDer, pem::PemObject};
 use serde::{Deserialize, Serialize};
+use x509_parser::extensions::GeneralName;
 
-use crate::ValidationError;
+use crate::{NodeConfig, ValidationError};
 
 /// Name of the file.
 const FILE: &str = "addresses.toml";
@@ -108,6 +113,47 @@ pub fn check_address(address: &str) -> Result<(), ValidationError> {
         Some(Ok(1..)) => Ok(()),
         _ => Err(ValidationError::Address(address.to_owned())),
     }
+}
+
+/// Where this machine reaches the node's client port, by a name in its certificate.
+#[must_use]
+pub fn client_address(config: &NodeConfig) -> String {
+    let address = reachable(config.listen.client);
+    let tls = config.tls.as_ref().filter(|_| !config.listen.insecure_plaintext);
+    let name = tls.and_then(|tls| hosts(&tls.server_certificate)?.into_iter().next());
+    match name {
+        Some(name) if name.contains(':') => format!("[{name}]:{}", address.port()),
+        Some(name) => format!("{name}:{}", address.port()),
+        None => address.to_string(),
+    }
+}
+
+/// The DNS names and addresses in a certificate; `None` if there are none, or it cannot be read.
+pub(crate) fn hosts(path: &Path) -> Option<Vec<String>> {
+    let pem = files::read_public(path).ok()?;
+    let der = CertificateDer::from_pem_slice(&pem).ok()?;
+    let (_, parsed) = x509_parser::parse_x509_certificate(&der).ok()?;
+    let names = parsed.subject_alternative_name().ok()??;
+    let host = |name: &GeneralName<'_>| match name {
+        GeneralName::DNSName(name) => Some((*name).to_owned()),
+        GeneralName::IPAddress(bytes) => address(bytes),
+        _ => None,
+    };
+    let hosts: Vec<String> = names.value.general_names.iter().filter_map(host).collect();
+    (!hosts.is_empty()).then_some(hosts)
+}
+
+fn address(bytes: &[u8]) -> Option<String> {
+    if let Ok(four) = <[u8; 4]>::try_from(bytes) {
+        return Some(std::net::Ipv4Addr::from(four).to_string());
+    }
+    <[u8; 16]>::try_from(bytes).ok().map(|sixteen| std::net::Ipv6Addr::from(sixteen).to_string())
+}
+
+/// The host of `host:port`.
+pub(crate) fn host(address: &str) -> &str {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    host.trim_start_matches('[').trim_end_matches(']')
 }
 
 #[cfg(test)]

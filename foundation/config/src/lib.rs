@@ -19,18 +19,16 @@ pub mod renew;
 
 mod continuation;
 mod hardening;
-mod hosts;
 mod limits;
 mod node;
 mod quota;
 mod snapshot;
-mod spelling;
 mod validation;
 mod witness;
 
+pub use addresses::client_address;
 pub use continuation::{Continued, ContinuedFile, ContinuedLedgerFile};
 pub use hardening::{HardeningFile, InitialKeys};
-pub use hosts::client_address;
 pub use limits::Limits;
 pub use node::{
     ConfigError, Identity, Keys, Listen, Log, LogFormat, MIN_RESERVE, NodeConfig, Raft, Scrub, Storage,
@@ -38,6 +36,5 @@ pub use node::{
 pub use quorate_net::tls::CertificateFiles as Tls;
 pub use quota::{Quota, Quotas, SharedQuotas};
 pub use snapshot::Snapshot;
-pub use spelling::nearest;
-pub use validation::ValidationError;
+pub use validation::{ValidationError, nearest};
 pub use witness::{WitnessError, WitnessSettings};

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{console::Console, limits::Limits, quota::SharedQuotas, snapshot::Snapshot};
 use crate::ValidationError;
-use crate::spelling::nearest;
+use crate::validation::nearest;
 use crate::witness::{self, WitnessSettings};
 
 /// The smallest reserve, bytes: what is in flight when the guard closes must still fit.

@@ -24,8 +24,8 @@ use serde::{Serialize, Serializer};
 
 use crate::{
     ConfigError, NodeConfig, Tls,
+    addresses::{host, hosts},
     cluster::{Cluster, ClusterError},
-    hosts::{host, hosts},
     provision::CONFIG_FILE,
 };
 

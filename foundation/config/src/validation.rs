@@ -1,4 +1,4 @@
-//! The error for a setting that has the right type but an unusable value.
+//! The error for a setting that has the right type but an unusable value, and suggestions for misspelt keys and names.
 
 use std::fmt::Display;
 
@@ -24,4 +24,12 @@ impl ValidationError {
     pub(crate) fn rule(problem: impl Display) -> Self {
         Self::Rule(problem.to_string())
     }
+}
+
+/// The most similar known name, if it differs from `name` by at most two edits, ignoring case.
+pub fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
+    let name = name.to_lowercase();
+    let distances =
+        known.iter().map(|known| (strsim::damerau_levenshtein(&name, &known.to_lowercase()), *known));
+    distances.min().filter(|(distance, _)| *distance <= 2).map(|(_, known)| known)
 }

@@ -1,8 +1,8 @@
-//! A family of keys that share an owner and a format.
+//! A family of keys that share an owner and a format, and a key that belongs to a registered family.
+
+use std::fmt;
 
 use bytes::Bytes;
-
-use crate::key::Key;
 
 /// Reserved keys of one format. Only the registry can define a family.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,5 +58,41 @@ impl Family {
             return key.len() == 64 && key.iter().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
         }
         key.strip_prefix(self.directory().as_bytes()).is_some_and(|rest| rest.starts_with(b"/"))
+    }
+}
+
+/// A reserved key. Keys sort as they do in a ledger.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Key(pub(crate) Bytes);
+
+impl Key {
+    /// This key followed by a suffix, which keeps it in its family.
+    #[must_use]
+    pub fn join(&self, suffix: impl AsRef<[u8]>) -> Self {
+        Self([&self.0, suffix.as_ref()].concat().into())
+    }
+}
+
+impl AsRef<[u8]> for Key {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl From<Key> for Bytes {
+    fn from(key: Key) -> Self {
+        key.0
+    }
+}
+
+impl From<Key> for Vec<u8> {
+    fn from(key: Key) -> Self {
+        key.0.into()
+    }
+}
+
+impl fmt::Display for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&String::from_utf8_lossy(&self.0))
     }
 }

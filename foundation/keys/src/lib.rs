@@ -4,8 +4,6 @@
 //! `Key`. Bulk erasure consults the same registry, so it cannot miss a family that an application depends on.
 
 mod family;
-mod key;
 pub mod registry;
 
-pub use family::{Erasure, Family};
-pub use key::Key;
+pub use family::{Erasure, Family, Key};

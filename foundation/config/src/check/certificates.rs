@@ -8,8 +8,8 @@ use quorate_net::tls::{Credentials, PeerIdentity, PeerTls, Roots, ServerTls, Tls
 use super::{Finding, Verdict};
 use crate::{
     NodeConfig, Tls,
+    addresses::{host, hosts},
     cluster::Cluster,
-    hosts::{host, hosts},
 };
 
 const DAY_S: u64 = 24 * 60 * 60;

@@ -8,10 +8,7 @@ use std::{
 
 use tokio::net::UnixStream;
 
-use super::{
-    protocol::{self, Answer, Request},
-    public_key::PublicKey,
-};
+use super::protocol::{self, Answer, PublicKey, Request};
 
 /// How long an answer may take.
 const PATIENCE: Duration = Duration::from_secs(2);

@@ -2,10 +2,7 @@
 
 use quorate_runtime::fuzz::Decoder;
 
-use super::{
-    protocol::{Answer, Request},
-    public_key::PublicKey,
-};
+use super::protocol::{Answer, PublicKey, Request};
 
 pub fn decoder() -> Decoder {
     let seeds = vec![

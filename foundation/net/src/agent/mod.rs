@@ -7,9 +7,8 @@ mod client;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
 pub mod protocol;
-mod public_key;
 #[cfg(test)]
 mod tests;
 
 pub use client::{AgentError, AgentKey, AgentProblem};
-pub use public_key::{PublicKey, PublicKeyError};
+pub use protocol::{PublicKey, PublicKeyError};

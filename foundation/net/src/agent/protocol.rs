@@ -9,12 +9,20 @@
 //! sign   13 ‖ string key ‖ string data ‖ flags u32  →  14 ‖ string signature
 //! what fails                                        →  5
 //! ```
+//!
+//! OpenSSH writes an Ed25519 public key as `ssh-ed25519 AAAA… comment`.
 
 use std::io;
+use std::path::{Path, PathBuf};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use ed25519_dalek::{Signature, SigningKey, VerifyingKey};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-pub(super) const ED25519: &str = "ssh-ed25519";
+use crate::tls::files::{self, FileError};
+
+const ED25519: &str = "ssh-ed25519";
 
 /// The longest message, bytes.
 const MAX_MESSAGE: u32 = 256 << 10;
@@ -120,11 +128,11 @@ pub async fn send(stream: &mut (impl AsyncWrite + Unpin), message: &[u8]) -> io:
 }
 
 /// A key or a signature with the name of its kind.
-pub(super) fn blob(bytes: &[u8]) -> Vec<u8> {
+fn blob(bytes: &[u8]) -> Vec<u8> {
     [string(ED25519.as_bytes()), string(bytes)].concat()
 }
 
-pub(super) fn unblob<const N: usize>(mut blob: &[u8]) -> Option<[u8; N]> {
+fn unblob<const N: usize>(mut blob: &[u8]) -> Option<[u8; N]> {
     let (kind, bytes) = (take(&mut blob)?, take(&mut blob)?);
     bytes.try_into().ok().filter(|_| kind == ED25519.as_bytes() && blob.is_empty())
 }
@@ -143,4 +151,51 @@ fn take<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
     let (taken, rest) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
     *bytes = rest;
     Some(taken)
+}
+
+/// The public half of a key that an agent holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[display("{ED25519} {}", STANDARD.encode(blob(_0)))]
+pub struct PublicKey(pub [u8; 32]);
+
+/// Why a file gives no public key. It never quotes the file, which may hold a secret by mistake.
+#[derive(Debug, thiserror::Error)]
+pub enum PublicKeyError {
+    #[error(transparent)]
+    File(#[from] FileError),
+    #[error(
+        "{}: expected the public key of the signer, one line that begins with ssh-ed25519; `quorate signer public-key` \
+         prints it, and so does `ssh-add -L`",
+        .0.display()
+    )]
+    Form(PathBuf),
+}
+
+impl PublicKey {
+    #[must_use]
+    pub fn of_seed(seed: &[u8; 32]) -> Self {
+        Self(SigningKey::from_bytes(seed).verifying_key().to_bytes())
+    }
+
+    /// Reads a file with one key.
+    ///
+    /// # Errors
+    /// [`PublicKeyError`].
+    pub fn load(path: &Path) -> Result<Self, PublicKeyError> {
+        let text = files::read_public(path)?;
+        Self::parse(&String::from_utf8_lossy(&text)).ok_or_else(|| PublicKeyError::Form(path.to_owned()))
+    }
+
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
+        let encoded = lines.next()?.strip_prefix(ED25519)?.split_whitespace().next()?;
+        unblob(&STANDARD.decode(encoded).ok()?).map(Self).filter(|_| lines.next().is_none())
+    }
+
+    /// Whether this key made a signature, judged as strictly as verifiers do.
+    #[must_use]
+    pub fn signed(&self, data: &[u8], signature: &[u8; 64]) -> bool {
+        let key = VerifyingKey::from_bytes(&self.0);
+        key.and_then(|key| key.verify_strict(data, &Signature::from_bytes(signature))).is_ok()
+    }
 }

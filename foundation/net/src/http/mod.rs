@@ -23,7 +23,6 @@ pub mod fuzz;
 mod monitoring;
 mod path;
 mod probe;
-mod respond;
 mod server;
 mod source;
 
