@@ -21,7 +21,7 @@
 //! An archive grows: the next run adds the leaves after those that are there, and refuses a cluster whose
 //! leaves do not continue them. With the leaf that erases a value it takes the value out of the segment that has it.
 //!
-//! A continuous backup adds small segments, and [merges](crate::merge) them. Readers [follow](crate::changing) such changes.
+//! A continuous backup adds small segments, and [merges](crate::merge) them. Readers [follow](crate::reader) such changes.
 //!
 //! It keeps a dropped ledger until an administrator lets that expire. A restore does not need the copy, but the ledger's own archive can be
 //! rebuilt from it.
@@ -29,7 +29,6 @@
 //! Segments can be [encrypted](crate::encryption). A writer then needs only the [`Recipients`], and a reader the [`Identities`].
 
 mod block;
-mod changing;
 mod durable;
 mod encryption;
 mod epochs;
@@ -38,20 +37,17 @@ mod error;
 mod export;
 mod folder;
 mod known_requests;
-mod leftover;
 mod manifest;
 mod merge;
-mod new_directory;
-mod obligations;
 mod reader;
 mod segment;
-mod segment_entries;
 mod spilling_tree;
 mod storage;
 mod verify;
 mod writer;
 
 pub use block::{Block, Transaction};
+pub use durable::{NewDirectory, first_in, work_for};
 pub use encryption::{Identities, KeyError, Recipients};
 pub use erasure::TrailErasure;
 pub use error::{ArchiveError, Gap};
@@ -62,9 +58,7 @@ pub use export::{
 pub use folder::Folder;
 pub use manifest::{ArchivedLedger, ENCRYPTED_FORMAT, FORMAT, MANIFEST, Manifest, Segment};
 pub use merge::Merge;
-pub use new_directory::{NewDirectory, first_in, work_for};
-pub use reader::Archive;
-pub use segment_entries::SegmentEntries;
+pub use reader::{Archive, SegmentEntries};
 pub use storage::{Item, Seekable, Storage, UNFINISHED};
 pub use verify::{ValuePosition, Verified, VerifiedLedger};
 pub use writer::{Published, Writer, ledger::LedgerWriter};

@@ -1,7 +1,16 @@
-//! Reading an archive: its manifest and files, and its blocks in log order.
+//! Reading an archive: its manifest and files, and its blocks in log order. [`SegmentEntries`] reads single entries of one ledger,
+//! for a caller that verifies them.
+//!
+//! A writer may merge or replace the segments of a ledger while it is read.
+//!
+//! Contract: a reader keeps the checkpoints of the manifest that it opened. If a segment has changed, it takes the same leaves from
+//! the segments of the newest manifest. If those no longer hold everything that its checkpoint needs, the read fails with an error
+//! that is not a [refusal](ArchiveError::is_refusal).
 
 use std::{
+    borrow::Cow,
     collections::BTreeMap,
+    io,
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -13,18 +22,20 @@ use std::{
 use bytes::Bytes;
 use prost::Message as _;
 use quorate_core::{
+    hash::leaf_hash,
     name::LedgerName,
     policy::{CertifiedCheckpoint, Policy, PolicyFileError},
     position::LogIndex,
+    tree::Frontier,
 };
 use quorate_proto::v1::{ListEpochsResponse, LogEntry};
 
 use crate::{
     block::{Block, Blocks},
-    changing::ChangingLedger,
     durable::NEW,
     encryption::Identities,
     epochs,
+    erasure::Erased,
     error::ArchiveError,
     folder::Folder,
     manifest::{ArchivedLedger, MANIFEST, Manifest, Segment},
@@ -344,4 +355,130 @@ pub(crate) fn policy_over(own: &Policy, policy: &Policy) -> Result<Policy, Polic
     }
     text.extend(policy.to_bytes());
     Policy::parse(text)
+}
+
+/// How many times one step of a reader is tried.
+const ATTEMPTS: usize = 10;
+
+/// A ledger as the newest manifest that the reader has seen describes it.
+pub(crate) struct ChangingLedger<'a> {
+    storage: &'a dyn Storage,
+    opened: &'a ArchivedLedger,
+    /// Owned once the segments have changed.
+    newest: Cow<'a, ArchivedLedger>,
+    edge: Frontier,
+    erased: Erased,
+}
+
+impl<'a> ChangingLedger<'a> {
+    pub(crate) fn new(storage: &'a dyn Storage, opened: &'a ArchivedLedger) -> Self {
+        let newest = Cow::Borrowed(opened);
+        Self { storage, opened, newest, edge: Frontier::default(), erased: Erased::default() }
+    }
+
+    /// Runs `step`, and repeats it with the newest manifest if a writer may have caused its failure.
+    pub(crate) fn retry<T>(
+        &mut self,
+        step: impl Fn(&ArchivedLedger) -> Result<T, ArchiveError>,
+    ) -> Result<T, ArchiveError> {
+        let mut was_unchanged = false;
+        for _ in 0..ATTEMPTS {
+            let error = match step(&self.newest) {
+                Err(error) if error.is_refusal() => error,
+                result => return result,
+            };
+            let Some(manifest) = Manifest::load(self.storage)? else { return Err(error) };
+            let ledger = manifest.ledger(&self.opened.name);
+            let ledger = ledger.ok_or_else(|| changed(self.storage, "a ledger has expired"))?;
+            // A segment moves into its place once without a change to the manifest, so one failure proves nothing.
+            let is_unchanged = ledger.segments == self.newest.segments;
+            if is_unchanged && was_unchanged {
+                return Err(error);
+            }
+            if !is_unchanged {
+                self.newest = Cow::Owned(ledger.clone());
+            }
+            was_unchanged = is_unchanged;
+        }
+        Err(changed(self.storage, "its segments were replaced repeatedly"))
+    }
+
+    /// Passes the segment that holds a leaf to `read`.
+    pub(crate) fn read_at<T>(
+        &mut self,
+        index: LogIndex,
+        read: impl Fn(&ArchivedLedger, &Segment) -> Result<T, ArchiveError>,
+    ) -> Result<T, ArchiveError> {
+        let storage = self.storage;
+        self.retry(|ledger| {
+            let position = ledger.segments.partition_point(|segment| segment.leaves().end <= index);
+            let segment = ledger.segments.get(position);
+            read(ledger, segment.ok_or_else(|| changed(storage, "an older backup replaced it"))?)
+        })
+    }
+
+    /// Notes the next entry that is read, for [`ChangingLedger::finish`].
+    pub(crate) fn note(&mut self, entry: &LogEntry) {
+        self.edge.push(leaf_hash(&entry.leaf));
+        if matches!(self.newest, Cow::Owned(_)) {
+            self.erased.add(entry);
+        }
+    }
+
+    /// Checks the entries that the digests in the opened manifest do not vouch for.
+    pub(crate) fn finish(self) -> Result<(), ArchiveError> {
+        if matches!(self.newest, Cow::Borrowed(_)) {
+            return Ok(());
+        }
+        if self.edge.root() != self.opened.checkpoint().root {
+            let problem = "it was replaced by the manifest of another history while the backup was read";
+            return Err(ArchiveError::file(self.storage.path(MANIFEST), problem));
+        }
+        match self.erased.first_unexplained() {
+            Some(_) => Err(changed(self.storage, "a value was erased")),
+            None => Ok(()),
+        }
+    }
+}
+
+fn changed(storage: &dyn Storage, how: &str) -> ArchiveError {
+    let why = format!("the backup changed while it was read ({how}); run the command again");
+    ArchiveError::io("read", storage.path(""))(io::Error::other(why))
+}
+
+/// The entries of a ledger. It holds the segment that was read last, so reading in log order is much faster than any other.
+#[derive(Debug)]
+pub struct SegmentEntries {
+    archive: Archive,
+    ledger: ArchivedLedger,
+    first: LogIndex,
+    entries: Vec<LogEntry>,
+}
+
+impl SegmentEntries {
+    /// # Errors
+    /// [`ArchiveError::Ledger`] if the backup does not have this ledger.
+    pub fn open(archive: Archive, name: &LedgerName) -> Result<Self, ArchiveError> {
+        let ledger = archive.manifest().ledger(name).cloned();
+        let ledger = ledger.ok_or_else(|| lacks(&archive, name, "the backup does not have it".to_owned()))?;
+        Ok(Self { archive, ledger, first: LogIndex::default(), entries: Vec::new() })
+    }
+
+    /// # Errors
+    /// [`ArchiveError`] if the backup ends before this log index, or its segment cannot be read.
+    pub fn get(&mut self, index: LogIndex) -> Result<LogEntry, ArchiveError> {
+        if self.loaded(index).is_none() && self.ledger.checkpoint().size.contains(index) {
+            (self.first, self.entries) = self.archive.entries_at(&self.ledger, index)?;
+        }
+        let ends = || lacks(&self.archive, &self.ledger.name, format!("the backup ends before leaf {index}"));
+        self.loaded(index).cloned().ok_or_else(ends)
+    }
+
+    fn loaded(&self, index: LogIndex) -> Option<&LogEntry> {
+        self.entries.get(usize::try_from(index.since(self.first)?).ok()?)
+    }
+}
+
+fn lacks(archive: &Archive, ledger: &LedgerName, problem: String) -> ArchiveError {
+    ArchiveError::Ledger { path: archive.path(MANIFEST), ledger: ledger.clone(), problem }
 }

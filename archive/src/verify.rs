@@ -6,15 +6,19 @@
 //!
 //! Memory: the newest operation of every key, for one ledger at a time, and one segment. The verification of an export keeps most
 //! keys in a temporary file instead. The [known requests](KnownRequests) of a busy ledger move into one in either case.
+//!
+//! What a backup has to hold, and what it must not hold, follows from its own `_system` and control ledgers.
+//! The manifest is not signed, so none of this is taken from it.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     env, io,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
 use getter_methods::Getters;
+use prost::Message as _;
 use quorate_core::{
     checker::{Changes, CheckError, LedgerState, Newest, Predecessor, Violation, check_block},
     entry::{OpKind, Operation},
@@ -22,7 +26,11 @@ use quorate_core::{
     name::{ClusterOrigin, LedgerName, NameError},
     policy::{CertifiedCheckpoint, Policy},
     position::{Epoch, LogIndex, Micros, Revision, TreeSize},
-    system::dropped::DROPPED_PREFIX,
+    system::{
+        dropped::{DROPPED_PREFIX, DropRecord, DroppedLedger, EXPIRED_PREFIX, ExpiryRecord},
+        frozen::{FROZEN_PREFIX, FreezeRecord},
+        hardening::{HARDENING_KEY, HardeningRecord},
+    },
     trail::{self, StandIn},
     tree::Frontier,
 };
@@ -31,8 +39,7 @@ use crate::{
     block::{Block, Transaction},
     error::{ArchiveError, Gap},
     known_requests::KnownRequests,
-    manifest::{ArchivedLedger, MANIFEST, order_of},
-    obligations::Obligations,
+    manifest::{ArchivedLedger, MANIFEST, Manifest, order_of},
     reader::Archive,
     spilling_tree::{SpillingTree, Value},
 };
@@ -438,4 +445,70 @@ fn newest_in([kind, rest @ ..]: Value) -> Option<Newest> {
         kind: OpKind::from_byte(kind).ok()?,
         revision: Revision::from_be_bytes(*rest.last_chunk()?),
     })
+}
+
+/// The records of `_system` and of control ledgers that concern other ledgers.
+#[derive(Default)]
+pub(crate) struct Obligations {
+    pub(crate) dropped: BTreeMap<LedgerName, DroppedLedger>,
+    expired: BTreeSet<String>,
+    rotated: BTreeSet<String>,
+    stand_ins: BTreeSet<StandIn>,
+    /// Releases that leave gaps on purpose cannot run a cluster with signed writes.
+    pub(crate) forbids_gaps: bool,
+}
+
+impl Obligations {
+    /// Adds a block of `_system`.
+    pub(crate) fn add_system(&mut self, block: &Block) {
+        for transaction in block.transactions() {
+            for (operation, content) in transaction.operations().iter().zip(transaction.contents()) {
+                let Some(value) = content.map(|content| content.value.as_ref()) else { continue };
+                match operation.key.as_slice() {
+                    HARDENING_KEY => {
+                        self.forbids_gaps |= HardeningRecord::decode(value).is_ok_and(|it| it.signed_writes)
+                    }
+                    key if key.starts_with(FROZEN_PREFIX) => {
+                        let rotation = FreezeRecord::decode(value).ok().filter(FreezeRecord::is_rotation);
+                        self.rotated.extend(rotation.map(|record| record.ledger));
+                    }
+                    key if key.starts_with(DROPPED_PREFIX) => {
+                        let dropped =
+                            DropRecord::decode(value).ok().and_then(|record| record.validate().ok());
+                        self.dropped.extend(dropped.map(|ledger| (ledger.name().clone(), ledger)));
+                    }
+                    key if key.starts_with(EXPIRED_PREFIX) => {
+                        self.expired.extend(ExpiryRecord::decode(value).map(|record| record.ledger));
+                    }
+                    _ => {}
+                }
+            }
+        }
+    }
+
+    /// Adds a block of a control ledger, after all of `_system`.
+    pub(crate) fn add_control(&mut self, control: &LedgerName, block: &Block) {
+        let operations = block.transactions().iter().flat_map(|transaction| transaction.operations());
+        let erased = operations.filter_map(|operation| StandIn::erased_by(control.as_str(), operation));
+        self.stand_ins.extend(erased.filter(|stand_in| self.rotated.contains(&stand_in.ledger)));
+    }
+
+    /// Whether a ledger may have values that its trail has erased.
+    pub(crate) fn is_rotated(&self, ledger: &LedgerName) -> bool {
+        self.rotated.contains(ledger.as_str())
+    }
+
+    pub(crate) fn is_erased(&self, stand_in: &StandIn) -> bool {
+        self.stand_ins.contains(stand_in)
+    }
+
+    /// The dropped ledgers that have not expired, and that the backup does not have completely.
+    pub(crate) fn lacking(&self, manifest: &Manifest) -> Vec<Gap> {
+        let kept = self.dropped.iter().filter(|(name, _)| !self.expired.contains(name.as_str()));
+        let lacking = kept.filter_map(|(name, ledger)| {
+            let held = manifest.ledger(name).map_or(TreeSize::ZERO, |copy| copy.checkpoint().size);
+            (held < ledger.size()).then(|| Gap::Lacks { ledger: name.clone(), held, size: ledger.size() })
+        });
+        lacking.collect()
+    }
 }

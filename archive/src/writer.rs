@@ -4,6 +4,12 @@
 //! names, synced, then the manifest by rename, and last the mark is removed. Until the rename the archive is
 //! the old one. Segments with values that were erased since are [replaced](crate::erasure) after it, and so are
 //! segments that were [merged](crate::merge).
+//!
+//! An interrupted run leaves segments that the manifest does not name. The next run goes on after
+//! them instead of reading and storing the same again.
+//!
+//! They are believed as little as the storage itself: their contents are checked here, and that they belong to the
+//! history is known when the ledger's leaves lead to its certified root. Encrypted segments cannot be checked, so they are removed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,23 +18,28 @@ use std::{
     sync::Arc,
 };
 
+use bytes::Bytes;
 use quorate_core::{
+    hash::{leaf_hash, sha256},
     name::{ClusterOrigin, LedgerName},
     policy::Policy,
+    position::LogIndex,
+    tree::Frontier,
 };
+use quorate_proto::v1::LogEntry;
 use serde::Serialize;
 
 use crate::{
+    block::Blocks,
     durable::NEW,
     encryption::Recipients,
-    erasure,
+    erasure::{self, Erased},
     error::ArchiveError,
     folder::Folder,
-    leftover::{self, Continued},
-    manifest::{ArchivedLedger, MANIFEST, Manifest, order_of},
+    manifest::{ArchivedLedger, MANIFEST, Manifest, PutPosition, Segment, order_of},
     reader::Archive,
-    segment::Beside,
-    storage::{self, Storage},
+    segment::{self, Beside},
+    storage::{self, NEXT, Storage},
 };
 
 pub(crate) mod ledger;
@@ -127,7 +138,7 @@ impl Writer {
             Archive::open_as(Arc::clone(&storage), true)?;
         }
         storage.write(storage::UNFINISHED, b"")?;
-        let left = leftover::take_over(&*storage, before.as_ref(), recipients.is_some())?;
+        let left = take_over(&*storage, before.as_ref(), recipients.is_some())?;
         let (cluster, ledgers, epochs) = (cluster.clone(), Vec::new(), Beside::default());
         let (replaced, added, erased) = (Vec::new(), 0, 0);
         Ok(Self {
@@ -219,7 +230,7 @@ impl Writer {
             self.storage.remove(&segment)?;
         }
         for ledger in mem::take(&mut self.to_sweep).union(&mem::take(&mut self.expired)) {
-            leftover::sweep_ledger(&*self.storage, &manifest, ledger)?;
+            sweep_ledger(&*self.storage, &manifest, ledger)?;
         }
         self.committed_not_retained = mem::take(&mut self.not_retained);
         let continued = self.before.replace(manifest).is_some();
@@ -256,7 +267,7 @@ impl Writer {
         self.left.clear();
         // Segments that this writer does not know must not be a successor's.
         self.check_present()?;
-        self.before.iter().try_for_each(|manifest| leftover::sweep(&*self.storage, manifest))
+        self.before.iter().try_for_each(|manifest| sweep(&*self.storage, manifest))
     }
 
     /// Checks that the lock is still held and the manifest is still this writer's, without writing.
@@ -300,4 +311,125 @@ fn refuse_foreign(storage: &dyn Storage) -> Result<(), ArchiveError> {
         Some(found) => Err(ArchiveError::NotAnArchive { path: storage.path(""), found }),
         None => Ok(()),
     }
+}
+
+/// Where a ledger is continued.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Continued {
+    pub(crate) edge: Frontier,
+    pub(crate) segments: Vec<Segment>,
+    /// How many of the segments an interrupted run left.
+    pub(crate) left: usize,
+    /// What is erased by leaves that the manifest does not know.
+    pub(crate) erased: Erased,
+    pub(crate) without_value: BTreeSet<PutPosition>,
+    pub(crate) erasures_applied: LogIndex,
+}
+
+impl Continued {
+    /// After what the archive has.
+    pub(crate) fn of(manifest: Option<&Manifest>, ledger: &LedgerName) -> Self {
+        let archived = manifest.and_then(|manifest| manifest.ledger(ledger));
+        archived.map_or_else(Self::default, |ledger| Self {
+            edge: ledger.edge.clone(),
+            segments: ledger.segments.clone(),
+            left: 0,
+            erased: Erased::default(),
+            without_value: ledger.without_value.clone(),
+            erasures_applied: ledger.erasures_applied,
+        })
+    }
+}
+
+/// The ledgers with segments that continue what the archive has without a gap. All other files that an interrupted run
+/// left are removed, if their names are ones that this program gives.
+fn take_over(
+    storage: &dyn Storage,
+    manifest: Option<&Manifest>,
+    is_encrypted: bool,
+) -> Result<BTreeMap<LedgerName, Continued>, ArchiveError> {
+    storage.remove(&format!("{MANIFEST}{NEW}"))?;
+    for ledger in manifest.into_iter().flat_map(Manifest::all_ledgers) {
+        erasure::finish(storage, ledger)?;
+    }
+    let mut ledgers = BTreeMap::new();
+    for item in storage.list(storage::LEDGERS)? {
+        let Ok(ledger) = LedgerName::new(&item.name) else { continue };
+        let mut continued = Continued::of(manifest, &ledger);
+        let archived = continued.edge.size().next_index();
+        let mut blocks = Blocks::after(archived);
+        // An interrupted first run may have been without encryption, and its segments must not stay.
+        let mut fits = !is_encrypted;
+        for file in storage.list(&storage::folder_of(&ledger))? {
+            if file.name.strip_suffix(NEXT).and_then(storage::first_of).is_some() {
+                storage.remove(&format!("{}/{}", storage::folder_of(&ledger), file.name))?;
+            }
+            let Some(first) = storage::first_of(&file.name) else { continue };
+            let name = storage::segment_of(&ledger, first);
+            if first < archived {
+                if continued.segments.binary_search_by_key(&first, |segment| segment.first).is_err() {
+                    storage.remove(&name)?;
+                }
+                continue;
+            }
+            fits = fits && first == blocks.next() && read(storage, &name, &mut blocks, &mut continued)?;
+            if !fits {
+                storage.remove(&name)?;
+            }
+        }
+        ledgers.insert(ledger, continued);
+    }
+    Ok(ledgers)
+}
+
+/// Removes the segments that a manifest does not name, after all that it names were put in their places.
+fn sweep(storage: &dyn Storage, manifest: &Manifest) -> Result<(), ArchiveError> {
+    let mut names =
+        storage.list(storage::LEDGERS)?.into_iter().filter_map(|item| LedgerName::new(&item.name).ok());
+    names.try_for_each(|name| sweep_ledger(storage, manifest, &name))
+}
+
+/// The same for one ledger. If the manifest does not name it, all its files are removed.
+fn sweep_ledger(storage: &dyn Storage, manifest: &Manifest, name: &LedgerName) -> Result<(), ArchiveError> {
+    let folder = storage::folder_of(name);
+    let Some(ledger) = manifest.ledger(name) else { return storage.remove_folder(&folder) };
+    for file in storage.list(&folder)? {
+        let is_stray = match storage::first_of(&file.name) {
+            Some(first) => ledger.segments.binary_search_by_key(&first, |segment| segment.first).is_err(),
+            None => file.name.strip_suffix(NEXT).and_then(storage::first_of).is_some(),
+        };
+        if is_stray {
+            storage.remove(&format!("{folder}/{}", file.name))?;
+        }
+    }
+    Ok(())
+}
+
+/// Adds a segment if it is whole, and its entries are the next ones and hold what their leaves say.
+fn read(
+    storage: &dyn Storage,
+    name: &str,
+    blocks: &mut Blocks,
+    continued: &mut Continued,
+) -> Result<bool, ArchiveError> {
+    let bytes = Bytes::from(storage.read(name)?.unwrap_or_default());
+    let first = blocks.next();
+    let entries: Vec<LogEntry> = segment::decode(bytes.clone()).unwrap_or_default();
+    let mut erased = continued.erased.clone();
+    entries.iter().for_each(|entry| erased.add(entry));
+    let hashes: Vec<_> = entries.iter().map(|entry| leaf_hash(&entry.leaf)).collect();
+    if entries.is_empty() || entries.into_iter().any(|entry| blocks.push(entry).is_err()) {
+        return Ok(false);
+    }
+    let length = |length: usize| u64::try_from(length).unwrap_or(u64::MAX);
+    continued.segments.push(Segment {
+        first,
+        entries: length(hashes.len()),
+        bytes: length(bytes.len()),
+        sha256: sha256(&[&bytes]),
+    });
+    continued.edge.extend(hashes);
+    continued.erased = erased;
+    continued.left = continued.left.saturating_add(1);
+    Ok(true)
 }

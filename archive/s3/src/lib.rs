@@ -16,13 +16,10 @@ mod large;
 mod lease;
 mod location;
 mod objects;
-mod record;
 mod retention;
 mod settings;
 mod signed;
-mod takeover;
 mod upkeep;
-mod versions;
 
 pub use bucket::{Bucket, BucketError};
 pub use location::Location;

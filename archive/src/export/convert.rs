@@ -28,12 +28,11 @@ use super::{
     tiles::Tiles,
 };
 use crate::{
-    durable,
+    durable::{self, NewDirectory, first_in},
     encryption::{Identities, Recipients},
     error::ArchiveError,
     folder::Folder,
     manifest::ArchivedLedger,
-    new_directory::{NewDirectory, first_in},
     reader::Archive,
     storage::Storage,
     writer::{Published, Writer},

@@ -17,24 +17,20 @@
 //! read the tiles, because they follow from the lines.
 
 mod convert;
-mod entries;
 mod format;
 mod frozen_ledger;
 mod leaves_file;
 mod lookup;
-mod random_access;
 mod removal;
 mod tiles;
 mod upload;
 mod verify;
 
 pub use convert::import_with;
-pub use entries::Entries;
 pub use format::EXPORT_FORMAT;
 pub use frozen_ledger::{FrozenLedger, STATEMENT, STATEMENT_FORMAT};
-pub use leaves_file::read_entries;
-pub use lookup::{LatestWrite, Lookup, LookupResult, ReceiptLeaf};
-pub use random_access::open_index;
+pub use leaves_file::{Entries, read_entries};
+pub use lookup::{LatestWrite, Lookup, LookupResult, ReceiptLeaf, open_index};
 pub use removal::Removal;
 pub use upload::Upload;
 pub use verify::Export;

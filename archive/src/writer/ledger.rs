@@ -5,12 +5,11 @@ use std::{borrow::Cow, mem, ops::Range};
 use quorate_core::{hash::leaf_hash, name::LedgerName, note::SignedNote, position::LogIndex};
 use quorate_proto::v1::LogEntry;
 
-use super::Writer;
+use super::{Continued, Writer};
 use crate::{
     block::check_entry,
     erasure::{TrailErasure, puts_without_value},
     error::ArchiveError,
-    leftover::Continued,
     manifest::{ArchivedLedger, Segment},
     merge::Merge,
     segment::{self, Beside, SegmentWriter},

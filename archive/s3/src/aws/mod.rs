@@ -8,7 +8,5 @@ mod credentials;
 mod endpoint;
 mod environment;
 mod http;
-mod ini;
-mod temporary;
 
 pub(crate) use connection::Connection;
