@@ -25,7 +25,7 @@ use super::{
     errors::{self, Problem, Reason},
     keys::prepared_pages::PreparedPages,
     limits::{accounts::Accounts, shares::Pool},
-    log::recent_proofs::RecentProofs,
+    log::proofs::RecentProofs,
     monitoring::{call_metrics::CallMetrics, stalls::Stalls},
 };
 use crate::{

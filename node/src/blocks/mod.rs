@@ -8,12 +8,10 @@
 mod authority;
 mod block;
 mod chain;
-mod decoded;
 pub(crate) mod first_transaction;
 pub(crate) mod snapshot_metadata;
 mod voters;
 
 pub(crate) use authority::EntryAuthority;
-pub use block::{CarriedBlock, CarriedBlockError, Link, seal};
+pub use block::{CarriedBlock, CarriedBlockError, DecodedBlock, DecodedBlocks, Link, seal};
 pub use chain::Chain;
-pub use decoded::{DecodedBlock, DecodedBlocks};

@@ -3,14 +3,12 @@
 //! | file | what it does |
 //! |---|---|
 //! | `run` | from a configuration to a node that serves, and to its end |
-//! | `missing_files` | waits for keys and certificates that are not there |
-//! | `open`, `ports` | opens keys, stores and ports; whatever is wrong with them is found here |
+//! | `open`, `ports` | opens keys, stores and ports; whatever is wrong with them is found here, and missing keys and certificates are awaited |
 //! | `directories`, `empty_directory` | whether a node with an empty data directory may take part |
 //! | `peer_port` | answers other nodes, before and after this one takes part |
 //! | `node` | the parts of a running node, in the order in which they start |
 //! | `bootstrap` | founds a cluster: its first block and first transaction |
-//! | `watchdog` | checks this node's progress, and compares it with the others |
-//! | `clocks` | confirms the signing time against the clocks of the other voters |
+//! | `watchdog` | checks this node's progress, and compares it with the others; confirms the signing time against the clocks of the other voters |
 //! | `handover`, `succession` | transfers leadership when this node is degraded or stops; to whom, and how often |
 //! | `servers` | runs and stops the servers, also those of a node that does not take part and says why |
 //! | `equivocation` | after a divergence: whether a leader signed two blocks for one position |
@@ -27,13 +25,11 @@
 //! certificate. A wrong configuration, another node's directory or a port in use ends the process instead.
 
 mod bootstrap;
-mod clocks;
 mod directories;
 mod empty_directory;
 mod equivocation;
 mod error;
 mod handover;
-mod missing_files;
 mod node;
 mod open;
 mod peer_port;

@@ -11,7 +11,6 @@ use super::{
     directories::KnownDirectories,
     empty_directory,
     error::RunError,
-    missing_files,
     node::{Node, Opened},
     open::{self, OpenError},
     peer_port::PeerPort,
@@ -170,7 +169,7 @@ impl Start<'_> {
         mut serving: impl FnMut(Running),
     ) -> Result<bool, RunError> {
         let (config, listen) = (self.config, &self.config.listen);
-        while let Some(why) = missing_files::missing(config) {
+        while let Some(why) = open::missing_file(config) {
             tracing::error!(why, "this node does not start yet");
             let ports = match Ports::bind(config, &self.cluster, &self.clock).await {
                 Ok(ports) => ports.for_status(),
@@ -180,7 +179,7 @@ impl Start<'_> {
             let running = Running { client: listen.client, peer: listen.peer, http: listen.http };
             let there = async {
                 tokio::select! {
-                    () = missing_files::other_than(config, &why) => true,
+                    () = open::missing_other_than(config, &why) => true,
                     () = &mut shutdown => false,
                 }
             };

@@ -2,13 +2,15 @@
 //!
 //! This file only collects observations. The decisions are pure: `health::diagnosis` (clock and speed), `health::links`
 //! (network), `health::stall` and `health::stuck` (progress) and `succession`.
+//!
+//! It also tells the signer what the clocks of the other voters show.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use tokio::time::MissedTickBehavior;
 
 use super::{
-    clocks, handover,
+    handover,
     succession::{Backoff, Reason},
 };
 use crate::{
@@ -42,7 +44,7 @@ pub(super) fn start(node: &NodeContext, consensus: &Consensus, signer: &Signer, 
         before: Observation::default(),
     };
     tokio::spawn(watchdog.run());
-    tokio::spawn(clocks::confirm_at_start(consensus.clone(), signer.clone()));
+    tokio::spawn(confirm_at_start(consensus.clone(), signer.clone()));
     vitals
 }
 
@@ -159,7 +161,7 @@ impl Watchdog {
         });
         let ahead_us = clock_error(voters, &offsets.collect::<Vec<_>>());
         self.node.clock.set_error(ahead_us);
-        clocks::confirm(&self.consensus, &self.signer, probes);
+        confirm(&self.consensus, &self.signer, probes);
         let (own, delays) = (self.vitals.delay(), probes.iter().filter_map(|probe| probe.state.delay));
         self.is_slow = is_slow(self.is_slow, own, &delays.collect::<Vec<_>>());
         match ahead_us {
@@ -203,5 +205,27 @@ impl Watchdog {
             (node, replica)
         });
         replicas.collect()
+    }
+}
+
+/// The watchdog's regular probes take over after these attempts.
+const ATTEMPTS: usize = 10;
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Returns whether the probes confirm a time.
+pub(super) fn confirm(consensus: &Consensus, signer: &Signer, probes: &[Probe]) -> bool {
+    // A node that does not know the members yet would take itself for the only voter.
+    let knows_members = !consensus.status().borrow().membership.members.is_empty();
+    let clocks = probes.iter().map(|probe| probe.state.clock_us);
+    knows_members && signer.time().confirm(consensus.other_voters().len(), clocks)
+}
+
+/// Until its clock is confirmed, a restarted node cannot renew the cosignatures of an idle cluster.
+async fn confirm_at_start(consensus: Consensus, signer: Signer) {
+    for _ in 0..ATTEMPTS {
+        if confirm(&consensus, &signer, &consensus.ask_voters().await) {
+            return;
+        }
+        tokio::time::sleep(PAUSE).await;
     }
 }

@@ -1,4 +1,8 @@
 //! The public keys of issuers: from their documents, or fetched and kept for a while.
+//!
+//! A JWK set (RFC 7517) is read as leniently as other verifiers read it.
+//! A key that cannot verify tokens is skipped, so that it does not invalidate the others (RFC 7517 §5). Numbers may be padded, use
+//! the standard base64 alphabet, and have too many or too few leading zeros.
 
 use std::{
     collections::BTreeMap,
@@ -6,11 +10,13 @@ use std::{
     time::Duration,
 };
 
-use jsonwebtoken::{AlgorithmFamily, Header, decode_header, errors::ErrorKind};
+use base64::{Engine as _, prelude::BASE64_URL_SAFE_NO_PAD};
+use jsonwebtoken::{AlgorithmFamily, DecodingKey, Header, decode_header, errors::ErrorKind};
 use quorate_core::system::login::{IssuerRecord, UrlError, is_same_issuer, validate_url};
 use serde::{Deserialize, de::DeserializeOwned};
+use serde_json::Value;
 
-use super::{key_set::KeySet, signatures};
+use super::signatures;
 use crate::{clock::Clock, sync::lock};
 
 /// Keys are fetched again after this time, so that one that the issuer has withdrawn is good for no longer.
@@ -177,4 +183,60 @@ async fn get<T: DeserializeOwned>(url: &str) -> Result<T, FetchError> {
     let body = quorate_base::http::read_body(response, MAX_ANSWER).await?;
     let body = body.ok_or_else(|| FetchError::TooLarge { url: url.to_owned() })?;
     serde_json::from_slice(&body).map_err(|error| FetchError::Json { url: url.to_owned(), error })
+}
+
+/// The keys of a set that can verify tokens.
+#[derive(Clone, Default, Deserialize)]
+#[serde(from = "RawSet")]
+pub(super) struct KeySet(Vec<(Option<String>, DecodingKey)>);
+
+#[derive(Deserialize)]
+struct RawSet {
+    keys: Vec<Value>,
+}
+
+impl From<RawSet> for KeySet {
+    fn from(set: RawSet) -> Self {
+        let read = |key: &Value| Some((text(key, "kid").map(str::to_owned), verification_key(key)?));
+        Self(set.keys.iter().filter_map(read).collect())
+    }
+}
+
+impl KeySet {
+    /// The keys that may have signed a token with this key ID. IDs are optional on both sides, and need not be unique.
+    pub(super) fn candidates(&self, id: Option<&str>) -> impl Iterator<Item = &DecodingKey> {
+        let fits = move |own: Option<&str>| own.zip(id).is_none_or(|(own, id)| own == id);
+        self.0.iter().filter(move |(own, _)| fits(own.as_deref())).map(|(_, key)| key)
+    }
+}
+
+fn verification_key(key: &Value) -> Option<DecodingKey> {
+    if text(key, "use") == Some("enc") {
+        return None;
+    }
+    let coordinate = |name, len| {
+        let digits = number(key, name)?;
+        Some(
+            BASE64_URL_SAFE_NO_PAD.encode([vec![0; usize::checked_sub(len, digits.len())?], digits].concat()),
+        )
+    };
+    let point = |len| DecodingKey::from_ec_components(&coordinate("x", len)?, &coordinate("y", len)?).ok();
+    match (text(key, "kty")?, text(key, "crv")) {
+        ("RSA", _) => Some(DecodingKey::from_rsa_raw_components(&number(key, "n")?, &number(key, "e")?)),
+        ("EC", Some("P-256")) => point(32),
+        ("EC", Some("P-384")) => point(48),
+        ("OKP", Some("Ed25519")) => DecodingKey::from_ed_components(&coordinate("x", 32)?).ok(),
+        _ => None,
+    }
+}
+
+fn text<'k>(key: &'k Value, member: &str) -> Option<&'k str> {
+    key.get(member)?.as_str().filter(|text| !text.is_empty())
+}
+
+/// A big-endian number without leading zeros.
+fn number(key: &Value, member: &str) -> Option<Vec<u8>> {
+    let text = text(key, member)?.trim_end_matches('=').replace('+', "-").replace('/', "_");
+    let bytes = BASE64_URL_SAFE_NO_PAD.decode(text).ok()?;
+    Some(bytes.into_iter().skip_while(|byte| *byte == 0).collect())
 }

@@ -3,9 +3,8 @@
 //! Contract: a token is verified with keys that the issuer's document in `_system` has, or that come from where this document
 //! says. No URL, key or certificate in a token is ever used. What the token then means is judged by [`quorate_core::system::login`].
 //!
-//! The parts: `keys` (the issuers' public keys, and when they are fetched), `key_set` (their format), `signatures` (the algorithms).
+//! The parts: `keys` (the issuers' public keys, their format, and when they are fetched), `signatures` (the algorithms).
 
-mod key_set;
 mod keys;
 mod signatures;
 #[cfg(test)]

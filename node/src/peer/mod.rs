@@ -6,8 +6,8 @@
 //! |---|---|
 //! | `peers` | which nodes are called, and where they are |
 //! | `client` | the calls to them |
-//! | `channel`, `cosign_stream` | the connections to one of them; the stream of cosignatures |
-//! | `backoff`, `send_window` | how often a missing peer is dialled; how much data is in flight |
+//! | `channel`, `cosign_stream` | the connections to one of them, and how often it is dialled while it is missing; the stream of cosignatures |
+//! | `send_window` | how much data is in flight |
 //! | `service` | the server that answers their calls |
 //! | `handler` | what it hands them to, and when that is there |
 //! | `versions` | which versions of the wire are spoken |
@@ -33,7 +33,6 @@
 //!
 //! [`PeerTransport`]: crate::consensus::PeerTransport
 
-mod backoff;
 mod channel;
 mod client;
 mod cosign_stream;

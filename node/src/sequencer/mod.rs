@@ -12,7 +12,7 @@
 //! appending:* a restarted node never leads again in the same term, so the signed block stays the only one.
 //!
 //! A request whose caller has given up goes into no block, and neither does one that a node would misread (`features`),
-//! or the retry of a large one that is committed (`retries`).
+//! or the retry of a large one that is committed (`run`).
 //! [`system_records`] makes the transactions in `_system` that a node submits by itself.
 //!
 //! # What bounds the memory of waiting writes
@@ -30,13 +30,11 @@
 //! | | `limits.block_requests` (4,096) and `limits.block_bytes` (8 MiB) for each block; a larger request has a block of its own | `gather` |
 
 mod admission;
-mod block_time;
 mod contention;
 mod crowd;
 mod features;
 mod gather;
 mod pace;
-mod retries;
 mod run;
 pub(crate) mod system_records;
 #[cfg(test)]

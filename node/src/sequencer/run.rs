@@ -1,4 +1,13 @@
 //! The loop that seals blocks, and the handle through which requests reach it.
+//!
+//! The retry of a large request is answered without replicating it again.
+//! Retries are normally recognised when their block is applied. On a slow link, that would put a second copy of a large request
+//! behind the first one, so every retry would time out too, and delay all other writes.
+//!
+//! Block time follows the clock, but does not jump ahead with it.
+//! It decides which requests are still known and which keys have expired. If the clock jumps ahead,
+//! block time follows at no more than twice the speed of the monotonic clock, so that one jump cannot forget
+//! every request or expire every key at once. It never goes back.
 
 use std::{
     sync::{
@@ -12,8 +21,9 @@ use bytes::Bytes;
 use prost::Message;
 use quorate_core::{
     block::BlockKey,
+    entry::request_id,
     name::LedgerName,
-    position::{NodeId, Term},
+    position::{Micros, NodeId, Term},
 };
 use quorate_ledger::{
     block::{Block, Genesis, Request},
@@ -23,17 +33,15 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use super::{
     admission::Admission,
-    block_time::BlockTime,
     crowd::{Crowd, Strain, Wait},
     features::FeatureGate,
     gather::{BlockBounds, OpenBlock, SubmitError, Waiting},
     pace::{self, PACED_BLOCKS},
-    retries::{LARGE_REQUEST_BYTES, earlier_outcome},
 };
 use crate::{
     blocks::{Chain, DecodedBlock, Link, first_transaction, seal},
     config::Limits,
-    consensus::{Consensus, Outcome, ProposeError, Role},
+    consensus::{Consensus, Outcome, ProposeError, Role, Status},
     context::NodeContext,
     host,
     peer::VersionCheck,
@@ -430,5 +438,87 @@ fn finish(block: Vec<Waiting>, result: Result<(Outcome, Duration), ProposeError>
     tracing::info!(%error, requests = block.len(), "a block was not applied");
     for waiting in block {
         waiting.tell(Err(error.clone()));
+    }
+}
+
+/// Smaller requests are cheaper to replicate twice than to keep out of the pipeline.
+const LARGE_REQUEST_BYTES: usize = 2 << 20;
+
+/// Waits for the entries in flight, which may hold an earlier attempt, and returns the outcome if one was committed. In case of
+/// doubt it returns `None`, and applying the request decides.
+async fn earlier_outcome(
+    node: &NodeContext,
+    consensus: &Consensus,
+    request: &Request,
+) -> Option<RequestOutcome> {
+    let last = consensus.log().bounds().last;
+    let leads = |status: &Status| status.role == Role::Leader && status.isolation.is_none();
+    let is_leader =
+        leads(&*consensus.status().wait_for(|status| status.applied >= last || !leads(status)).await.ok()?);
+    if !is_leader || !node.health.is_good() {
+        return None;
+    }
+    let ledger = node.state.view().ledger(&LedgerName::new(&request.ledger).ok()?)?.clone();
+    if ledger.dropped().is_some() {
+        return None;
+    }
+    let now = node.clock.agreed().max(ledger.head().time);
+    let id = request_id(&request.author, &request.idempotency_key).ok()?;
+    let known = host::blocking(move || ledger.request(&id)).await.ok()?.ok()??;
+    (now <= known.not_after).then_some(RequestOutcome::Known { index: known.index })
+}
+
+/// The block time of one term of leadership.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct BlockTime {
+    last: Micros,
+    at: Duration,
+}
+
+impl BlockTime {
+    /// Starts from the current clocks.
+    pub(super) fn start(wall: Micros, monotonic: Duration) -> Self {
+        Self { last: wall, at: monotonic }
+    }
+
+    /// The time of a block sealed now.
+    pub(super) fn next(&mut self, wall: Micros, monotonic: Duration) -> Micros {
+        let elapsed = monotonic.saturating_sub(self.at);
+        let most = elapsed.saturating_mul(2);
+        let most = self.last.get().saturating_add(u64::try_from(most.as_micros()).unwrap_or(u64::MAX));
+        let time = wall.get().clamp(self.last.get(), most);
+        *self = Self { last: Micros::new(time), at: monotonic };
+        self.last
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const S: u64 = 1_000_000;
+
+    #[test]
+    fn follows_a_steady_clock_exactly() {
+        let mut time = BlockTime::start(Micros::new(100 * S), Duration::from_secs(5));
+        assert_eq!(time.next(Micros::new(101 * S), Duration::from_secs(6)), Micros::new(101 * S));
+        assert_eq!(time.next(Micros::new(101 * S + 7), Duration::new(6, 7_000)), Micros::new(101 * S + 7));
+    }
+
+    #[test]
+    fn a_jump_ahead_is_followed_at_twice_the_speed() {
+        let mut time = BlockTime::start(Micros::new(100 * S), Duration::ZERO);
+        let jumped = Micros::new(100_000 * S);
+        assert_eq!(time.next(jumped, Duration::from_secs(10)), Micros::new(120 * S));
+        for step in 0..1_000 {
+            time.next(jumped, Duration::from_secs(10) + Duration::from_micros(step));
+        }
+        assert!(time.last.get() < 121 * S, "many blocks in one moment do not add up: {}", time.last);
+    }
+
+    #[test]
+    fn never_falls() {
+        let mut time = BlockTime::start(Micros::new(100 * S), Duration::ZERO);
+        assert_eq!(time.next(Micros::new(7), Duration::from_secs(1)), Micros::new(100 * S));
     }
 }

@@ -11,15 +11,13 @@
 //! Everything is created beside its final place and renamed at the end: **if we crash** before that, there is
 //! no cluster.
 
-mod continuation;
 mod recover;
 mod restore;
 mod successor;
 mod survivor_backup;
-mod survivors;
 
-pub(crate) use continuation::check_history;
 pub use recover::{Recovered, Survivor, recover};
 pub use restore::{Restored, restore};
 pub use successor::ContinueError;
+pub(crate) use successor::check_history;
 pub use survivor_backup::SurvivorBackup;

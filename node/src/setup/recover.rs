@@ -8,6 +8,10 @@
 //! the end of that log is gone.
 //!
 //! The survivors' directories are read, never written: all work is done on copies beside the new cluster.
+//!
+//! The survivors must have one history.
+//! The longest log is the best one only if no node lied. Otherwise it may be the liar's, or one side of a fork, and the
+//! administrator must choose.
 
 use std::{
     collections::BTreeMap,
@@ -21,14 +25,16 @@ use futures::{
     future::{self, BoxFuture},
 };
 use prost::Message as _;
-use quorate_config::provision::{Plan, read_seed};
-use quorate_config::{ContinuedFile, ContinuedLedgerFile};
+use quorate_config::{
+    ContinuedFile, ContinuedLedgerFile,
+    provision::{Plan, read_seed},
+};
 use quorate_core::{
     checkpoint::Checkpoint,
     key::{LogKey, VerifierKey},
-    name::LedgerName,
+    name::{ClusterId, LedgerName},
     note::{Cosignature, SignedNote},
-    position::{Epoch, Micros, NodeId, TreeSize},
+    position::{BlockHeight, Epoch, Micros, NodeId, TreeSize},
 };
 use quorate_ledger::{
     outcome::NewCheckpoint,
@@ -42,16 +48,16 @@ use super::{
     ContinueError,
     restore::next_number,
     successor::{check_plan, fit, make, membership},
-    survivors::check_one_history,
 };
 use crate::{
+    blocks::{CarriedBlock, Link},
     config::{NodeConfig, cluster::Cluster},
     consensus::ReplicatedState as _,
     conviction,
     state_machine::{CheckpointSink, StateMachine},
     store::{
         faults::StoreFault,
-        log::{Bounds, Identity, LogConfig, LogFault, LogId, LogStore},
+        log::{Bounds, Identity, LogConfig, LogFault, LogId, LogStore, Payload},
         state::{LedgerView, ReadView, StateOptions, StateStore, StoredCosignature, Successor},
     },
     tls::files,
@@ -446,6 +452,51 @@ fn copy_tree(from: &Path, to: &Path) -> Result<(), ContinueError> {
         }
     }
     Ok(())
+}
+
+const RUNBOOK: &str = "docs/operations/runbook/convicted-node.md";
+
+/// Rejects several survivors if one of them is convicted, or if two have committed different blocks at one height.
+fn check_one_history(cluster: ClusterId, logs: &[(u64, &LogStore)]) -> Result<(), ContinueError> {
+    for (one, log) in logs {
+        for (other, other_log) in logs.iter().filter(|(other, _)| other != one) {
+            if conviction::recorded(log).keys().any(|node| node.get() == *other) {
+                return Err(ContinueError::Plan(format!(
+                    "node {one} has convicted node {other}, whose log may be forged: verify the evidence, and leave that node out ({RUNBOOK})"
+                )));
+            }
+            let Some(last) = last_committed(cluster, log, BlockHeight::new(u64::MAX))? else { continue };
+            let theirs = last_committed(cluster, other_log, last.height)?;
+            if theirs.is_some_and(|theirs| theirs.height == last.height && theirs.hash != last.hash) {
+                return Err(ContinueError::Plan(format!(
+                    "nodes {one} and {other} have committed different blocks at height {}: name only the node whose history your clients have accepted ({RUNBOOK})",
+                    last.height
+                )));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The last committed block up to a height, unless it is purged. Uncommitted blocks differ between honest nodes too.
+fn last_committed(
+    cluster: ClusterId,
+    log: &LogStore,
+    max: BlockHeight,
+) -> Result<Option<Link>, ContinueError> {
+    let Some(committed) = log.bounds().committed else { return Ok(None) };
+    for index in (0..=committed.index).rev().take_while(|index| log.id_at(*index).is_some()) {
+        let entry = log.read(index, index.saturating_add(1), 0)?.into_iter().next();
+        if let Some(Payload::Block(payload)) = entry.map(|entry| entry.payload) {
+            let block = CarriedBlock::parse(cluster, payload);
+            let block = block
+                .map_err(|error| ContinueError::Plan(format!("log entry {index} of a survivor: {error}")))?;
+            if block.link().height <= max {
+                return Ok(Some(block.link()));
+            }
+        }
+    }
+    Ok(None)
 }
 
 #[cfg(test)]

@@ -1,11 +1,15 @@
 //! Creates the files of a cluster that continues another: its folders, and the state of every node.
+//!
+//! Every start checks that the state contains the history that the cluster file says it continues.
 
 use std::path::{Path, PathBuf};
 
 use prost::Message as _;
 use quorate_archive::{ArchiveError, NewDirectory, first_in};
-use quorate_config::ContinuedFile;
-use quorate_config::provision::{Plan, ProvisionError, provision_continuing};
+use quorate_config::{
+    Continued, ContinuedFile,
+    provision::{Plan, ProvisionError, provision_continuing},
+};
 use quorate_core::position::Micros;
 use quorate_ledger::system::{Lineage, MAX_VALUE_LEN};
 
@@ -15,7 +19,7 @@ use crate::{
     store::{
         faults::{OpenError, StoreFault},
         log::{Identity, LogConfig, LogFault, LogStore},
-        state::{IMPORTED_AT, ImportError, StateOptions, StateStore},
+        state::{IMPORTED_AT, ImportError, ReadView, StateOptions, StateStore},
     },
     tls::files::{self, FileError},
 };
@@ -149,6 +153,30 @@ pub(super) fn membership(cluster: &Cluster) -> bytes::Bytes {
     });
     let configs = vec![cluster.members.keys().map(|id| id.get()).collect()];
     consensus::encode_membership(&Membership { configs, members: members.collect() })
+}
+
+/// Checks that a state that is not empty contains this history.
+///
+/// # Errors
+/// A fault that names the ledger.
+pub(crate) fn check_history(continued: &Continued, view: &ReadView) -> Result<(), StoreFault> {
+    for (name, size, root) in &continued.ledgers {
+        let found = match view.ledger(name) {
+            // It has grown and was dropped since, so its earlier roots are gone.
+            Some(ledger) if ledger.dropped().is_some() && *size < ledger.size() => continue,
+            Some(ledger) => ledger.root_at(*size)?,
+            None => None,
+        };
+        if found != Some(*root) {
+            let found = found.map_or_else(|| "none".to_owned(), |found| found.to_string());
+            return Err(StoreFault::mismatch(
+                format!("the history of ledger {name} that this cluster continues"),
+                format!("the log root {root} at size {size}, as in the cluster file"),
+                found,
+            ));
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -3,14 +3,11 @@
 pub(super) mod access;
 mod admin_signature;
 pub(super) mod announcements;
-mod attestation;
 pub(super) mod caller;
-mod certificate_login;
 pub(super) mod expiry;
 pub(super) mod expiry_watch;
 mod identity;
 mod login;
-mod login_record;
 pub(super) mod needs;
 mod token;
 pub(super) mod unnamed_callers;

@@ -2,10 +2,8 @@
 //!
 //! [`quorate_proto::reads`] builds the responses. This module adds validation, the read barrier, page tokens and checkpoints.
 
-mod history;
 pub(super) mod page_token;
 pub(super) mod prepared_pages;
 mod read;
 mod scan;
 pub(super) mod storage;
-mod times;

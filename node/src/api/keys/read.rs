@@ -1,21 +1,33 @@
-//! Get and GetMany: what keys hold, or the proof that they hold nothing.
+//! Get and GetMany: what keys hold, or the proof that they hold nothing. History: one page of the writes of a key.
 //!
 //! Clients judge by certified times whether a value has expired: that of the commit leaf, or of the cosignatures if it
 //! is later. Where nobody writes, these stand still. So before a node shows a value that has expired by the agreed time, it
 //! has the checkpoint cosigned again ([`Api::prove_expiry`]). It never just leaves the value out: nothing would prove that.
+//!
+//! Callers may ask when keys were written.
+//! An item says at which log index; the time is in the leaf there, which costs one more read per key.
 
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use prost::Message;
-use quorate_core::{entry::Operation, position::Micros};
-use quorate_proto::{reads::Reader, v1};
+use quorate_core::{
+    entry::Operation,
+    position::{LogIndex, Micros},
+};
+use quorate_proto::{
+    reads::{HistoryQuery, Reader},
+    v1,
+};
 
-use super::storage::{ViewStorage, prover};
+use super::{
+    page_token::HistoryToken,
+    storage::{ViewStorage, prover},
+};
 use crate::{
     api::{
         errors::{Problem, Reason},
-        interface::{Api, Deadline, blocking},
+        interface::{Api, Deadline, blocking, find},
         log::proofs::time_of,
         validation::{self, CheckpointOptions, Options},
     },
@@ -190,4 +202,95 @@ fn answers(
         answers.push(answer);
     }
     Ok(answers)
+}
+
+/// Whether the items of an answer are to have a time.
+fn are_asked(options: Option<&v1::ReadOptions>) -> bool {
+    options.is_some_and(|options| options.times)
+}
+
+impl Api {
+    pub(in crate::api) async fn get_with_time(
+        &self,
+        request: v1::GetRequest,
+        deadline: Deadline,
+    ) -> Result<v1::GetResponse, Problem> {
+        let ledger = are_asked(request.options.as_ref()).then(|| request.ledger.clone());
+        let mut answer = self.answer_get(request, deadline).await?;
+        self.add_times(ledger, answer.item.iter_mut()).await?;
+        Ok(answer)
+    }
+
+    pub(in crate::api) async fn get_many_with_times(
+        &self,
+        request: v1::GetManyRequest,
+        deadline: Deadline,
+    ) -> Result<v1::GetManyResponse, Problem> {
+        let ledger = are_asked(request.options.as_ref()).then(|| request.ledger.clone());
+        let mut answer = self.answer_get_many(request, deadline).await?;
+        self.add_times(ledger, answer.answers.iter_mut().filter_map(|answer| answer.item.as_mut())).await?;
+        Ok(answer)
+    }
+
+    pub(in crate::api) async fn scan_with_times(
+        &self,
+        request: v1::ScanRequest,
+        deadline: Deadline,
+    ) -> Result<v1::ScanResponse, Problem> {
+        let ledger = are_asked(request.options.as_ref()).then(|| request.ledger.clone());
+        let mut answer = self.answer_scan(request, deadline).await?;
+        self.add_times(ledger, answer.items.iter_mut()).await?;
+        Ok(answer)
+    }
+
+    /// Adds the time of each item that was written. `ledger` is `None` if nobody asked.
+    async fn add_times<'i>(
+        &self,
+        ledger: Option<String>,
+        items: impl Iterator<Item = &'i mut v1::Item> + Send,
+    ) -> Result<(), Problem> {
+        let Some(name) = ledger else { return Ok(()) };
+        let name = validation::ledger(&name)?;
+        // What an answer names is in every later view too, unless the ledger was dropped.
+        let view = find(&self.view(), &name)?;
+        let (written, indexes): (Vec<_>, Vec<_>) =
+            items.filter_map(|item| item.index.map(|index| (item, LogIndex::new(index)))).unzip();
+        let times =
+            move || indexes.into_iter().map(|index| time_of(&view, index)).collect::<Result<Vec<_>, _>>();
+        for (item, time) in written.into_iter().zip(blocking(times).await?) {
+            item.time = time.get();
+        }
+        Ok(())
+    }
+}
+
+impl Api {
+    pub(in crate::api) async fn answer_history(
+        &self,
+        request: v1::HistoryRequest,
+        deadline: Deadline,
+    ) -> Result<v1::HistoryResponse, Problem> {
+        let (name, limit, options) = validation::history(&request)?;
+        let query = HistoryQuery::new(&request, limit, HistoryToken::read(&request)?.map(|token| token.next));
+        let respond = |ledger| self.history_from(ledger, &request, query.clone(), options, &deadline);
+        self.read(&name, &options, &deadline, respond).await
+    }
+
+    async fn history_from(
+        &self,
+        ledger: Arc<LedgerView>,
+        request: &v1::HistoryRequest,
+        query: HistoryQuery,
+        options: Options,
+        deadline: &Deadline,
+    ) -> Result<v1::HistoryResponse, Problem> {
+        let prover = prover(&ledger, options.prove.then(|| ledger.size()));
+        let page = blocking(move || prover.history(&query)).await?;
+        Ok(v1::HistoryResponse {
+            checkpoint: self.checkpoint_of(&ledger, &options, deadline).await?,
+            next_page_token: page.next.map(|next| HistoryToken { next }.write(request)).unwrap_or_default(),
+            size: ledger.size().get(),
+            ..page.response
+        })
+    }
 }

@@ -2,9 +2,7 @@
 
 mod checkpoint;
 mod epochs;
-mod next_certified;
 pub(super) mod proofs;
-pub(super) mod recent_proofs;
 pub(super) mod subscribe;
 pub(super) mod transactions;
 mod tree;

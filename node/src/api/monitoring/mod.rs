@@ -3,7 +3,6 @@
 pub(super) mod call_metrics;
 mod http_source;
 pub(super) mod metrics;
-mod named_metrics;
 pub(super) mod resources;
 pub(super) mod stalls;
 pub(super) mod status;

@@ -4,29 +4,36 @@
 //! Its outcome is what the block says, on every replica; the response is made from the state after that
 //! block. If the response is lost, or certification takes longer than the caller waits, a retry with the same
 //! idempotency key returns it again.
+//!
+//! A request whose idempotency key is known must ask for what was committed under that key.
+//!
+//! Contract: keys, values, attributes and expiry are compared, in the order of the writes. Salts are not: a program that was
+//! started again draws new ones, and without the salt the digests in the log compare nothing. So values are compared where
+//! they are stored, expired ones too. Of an erased value only the length is left. Preconditions are not in the log.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_core::{
     answer::{Contents, Meta, RevealedOperation, TransactionProof},
-    entry::Salt,
+    entry::{OpKind, Operation, Salt},
     name::LedgerName,
-    position::{LogIndex, TreeSize},
+    position::{LogIndex, Micros, TreeSize},
 };
 use quorate_ledger::{
-    block, hardening,
+    block::{self, Write},
+    hardening,
     outcome::{Committed, RequestOutcome},
 };
 use quorate_proto::v1;
 
-use super::{salts::draw, same_request};
+use super::salts::draw;
 use crate::{
     api::{
         admin::actions::Action,
         auth::caller::Caller,
-        errors::{Problem, Reason},
-        interface::{Api, Deadline, check_size},
+        errors::{Problem, Reason, key_reused},
+        interface::{Api, Deadline, blocking, check_size},
         log::proofs::{self, misplaced},
         validation::{CheckedCommit, CheckpointOptions, WriteLimits},
     },
@@ -132,7 +139,7 @@ impl Api {
             RequestOutcome::Known { index } => {
                 let ledger = ledger()?;
                 if let Some(writes) = sent.writes.take() {
-                    same_request::check(&ledger, index, writes).await?;
+                    check_same_request(&ledger, index, writes).await?;
                 }
                 let transaction = known(&ledger, index, &sent)?;
                 let size = self.size_for_known(&ledger, index, wanted.need)?;
@@ -277,4 +284,54 @@ fn known(ledger: &Arc<LedgerView>, index: LogIndex, sent: &Sent) -> Result<Trans
 /// The only part of the contents that the client does not have yet: a salt drawn here.
 fn only_salt(salt: Salt) -> Contents {
     Contents { salt, ..Contents::default() }
+}
+
+/// Refuses writes that are not those of the transaction at `index`.
+async fn check_same_request(
+    ledger: &Arc<LedgerView>,
+    index: LogIndex,
+    writes: Vec<Write>,
+) -> Result<(), Problem> {
+    let view = Arc::clone(ledger);
+    match blocking(move || is_same(&view, index, &writes)).await? {
+        true => Ok(()),
+        false => Err(key_reused(index).into()),
+    }
+}
+
+fn is_same(ledger: &LedgerView, index: LogIndex, writes: &[Write]) -> Result<bool, Problem> {
+    let gone = || misplaced(index, "the transaction of a known request has to be here");
+    let operations = ledger.record(index)?.ok_or_else(gone)?.operations;
+    if operations.len() != writes.len() {
+        return Ok(false);
+    }
+    let contents = ledger.contents(index)?.ok_or_else(gone)?.operations;
+    for ((write, operation), content) in writes.iter().zip(&operations).zip(&contents) {
+        let operation = Operation::decode(operation).map_err(|error| misplaced(index, error))?;
+        if !did(&operation, content, write) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Whether an operation did what a write asks for.
+fn did(operation: &Operation, content: &StoredContent, write: &Write) -> bool {
+    let Some(put) = &write.put else {
+        let kind = if write.erase.is_some() { OpKind::Erase } else { OpKind::Delete };
+        let names_it = write.erase.is_none_or(|revision| operation.revision.get() == revision);
+        return operation.kind == kind && operation.key == write.key && names_it;
+    };
+    operation.kind == OpKind::Put
+        && operation.key == write.key
+        && operation.expires_at.map_or(0, Micros::get) == put.expires_at
+        && match content {
+            StoredContent::Present(content) => {
+                content.value == put.value && content.attributes == put.attributes
+            }
+            StoredContent::Erased { .. } | StoredContent::ErasedInTrail => {
+                u32::try_from(put.value.len()) == Ok(operation.value_len)
+            }
+            StoredContent::Nothing => false,
+        }
 }

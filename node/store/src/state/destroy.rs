@@ -11,9 +11,8 @@ use quorate_runtime::sync::lock;
 
 use super::{
     contents::StoredContent,
-    database::Database,
+    database::{Database, unused_tables},
     erased::{self, ErasedValue},
-    older_files::unused_tables,
     options::Table,
     rows::operation_parts,
     scrub::Step,

@@ -4,7 +4,7 @@ use std::{path::PathBuf, sync::Arc};
 
 use quorate_ledger::state_tree::LeafReader;
 
-use super::{proofs::state_tree_fault, view::ReadView};
+use super::{ledger::state_tree_fault, view::ReadView};
 use crate::faults::StoreFault;
 
 /// How far the walk has come.
