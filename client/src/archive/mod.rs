@@ -12,7 +12,6 @@ mod known;
 mod layout;
 mod pages;
 mod requests;
-mod sorter;
 mod source;
 mod storage;
 mod tables;

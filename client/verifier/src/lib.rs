@@ -12,14 +12,10 @@
 mod answer;
 mod commit;
 mod entries;
-mod epoch;
 mod error;
 mod get;
 mod history;
 mod membership_file;
-mod missing;
-mod note_cache;
-mod policies;
 pub mod registry;
 mod restore;
 mod scan;
@@ -28,20 +24,18 @@ mod signers;
 mod tests;
 mod values;
 
-pub use answer::{AnswerCheckpoint, AsOfIndex};
+pub use answer::{AnswerCheckpoint, AsOfIndex, NoteCache};
 pub use commit::{RebuiltCommit, claims_no_author, prove_leaf, rebuild, same_request_as};
 pub use entries::{LeafCheck, ProvenLeaf, edge_before};
-pub use epoch::follow_epoch;
 pub use error::Distrust;
-pub use get::{get, get_many, get_transaction, present_writes, transaction_times};
+pub use get::{MissingValue, get, get_many, get_transaction, present_writes, transaction_times};
 pub use history::{HistoryPosition, history};
 pub use membership_file::{Anchor, MembershipFile, MembershipFileError};
-pub use missing::MissingValue;
-pub use note_cache::NoteCache;
-pub use policies::{ClusterPolicyError, cluster_of, one_policy};
 pub use restore::{restore, restore_request};
 pub use scan::{ScanPosition, scan};
-pub use signers::{ReceiptRefusal, Signers, UnknownSigners};
+pub use signers::{
+    ClusterPolicyError, ReceiptRefusal, Signers, UnknownSigners, cluster_of, follow_epoch, one_policy,
+};
 pub use values::{
     Attribution, CommitRecord, Entry, HistoryEntry, KeyState, LogRecord, OperationRecord, TransactionId,
     TransactionRecord, Value, Written, author_from_meta, author_of, transaction_record, unverified_entry,

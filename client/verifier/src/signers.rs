@@ -3,21 +3,24 @@
 //! A checkpoint is accepted if it satisfies the policy, or the same rule for one later cosigner set that an [`EpochChain`] reaches
 //! from the policy. The chain is never followed backwards, so keys that were retired before the policy count for nothing. A
 //! checkpoint that they signed is accepted only through an [`Anchor`]: an accepted checkpoint that extends it.
+//!
+//! [`follow_epoch`] verifies a change of the cosigner set. [`one_policy`] makes one policy of one cluster from those that a client is given.
 
 use std::collections::BTreeSet;
 
+use quorate_core::answer::Bundle;
 use quorate_core::key::VerifierKey;
-use quorate_core::name::Origin;
+use quorate_core::name::{ClusterOrigin, NameError, Origin};
 use quorate_core::note::SignedNote;
 use quorate_core::policy::{CertifiedCheckpoint, Policy, PolicyError, PolicyFileError};
 use quorate_core::position::Epoch;
 use quorate_core::receipt::{Receipt, ReceiptError, VerifiedReceipt};
-use quorate_core::system::epochs::EpochChain;
+use quorate_core::system::epochs::{EpochChain, EpochError, EpochLink};
+use quorate_proto::convert::{CheckpointParts, ItemParts};
+use quorate_proto::v1;
 
-use crate::epoch::follow_epoch;
 use crate::error::Distrust;
 use crate::membership_file::{Anchor, MembershipFile};
-use crate::policies::cluster_of;
 
 /// A checkpoint is cosigned by nodes that neither the policy nor a proven membership change names. It is **not** verified: the
 /// nodes may be earlier or later members, or an attacker's.
@@ -191,4 +194,83 @@ impl Signers {
     fn accepting(&self, note: &SignedNote) -> Result<&Policy, PolicyError> {
         self.policy_for(note).or_else(|error| self.anchor_of(note).map(|_| &self.logs_only).ok_or(error))
     }
+}
+
+/// Moves the chain on, and returns whether it did: changes before the set that the policy names are skipped.
+pub fn follow_epoch(chain: &mut EpochChain, proof: &v1::EpochProof) -> Result<bool, Distrust> {
+    let has_begun = chain.epoch().is_some();
+    match chain.follow(link(proof)?) {
+        Ok(_) => Ok(true),
+        Err(EpochError::NotByOld { .. } | EpochError::NotThePolicys { .. } | EpochError::NotByNew { .. })
+            if !has_begun =>
+        {
+            Ok(false)
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Reads a change from the wire; it is not verified yet.
+fn link(proof: &v1::EpochProof) -> Result<EpochLink, Distrust> {
+    let missing = |part| Distrust::Missing { part };
+    let checkpoint = proof.checkpoint.clone().ok_or_else(|| missing("the checkpoint of an epoch"))?;
+    let parts = CheckpointParts::try_from(checkpoint).map_err(|error| error.within("checkpoint"))?;
+    let item = proof.item.clone().ok_or_else(|| missing("the cosigner set of an epoch"))?;
+    let item = ItemParts::try_from(item).map_err(|error| error.within("item"))?;
+    let note = SignedNote::parse(&parts.note).map_err(|error| Distrust::Policy(error.into()))?;
+    let bundle = Bundle {
+        commit: Some(parts.commit),
+        state_proofs: vec![proof.state_proof.to_vec()],
+        contents: item.contents.into_iter().collect(),
+        ..Bundle::default()
+    };
+    Ok(EpochLink { note, bundle })
+}
+
+/// Why policies cannot be used as the policy of one cluster.
+#[derive(Debug, thiserror::Error)]
+pub enum ClusterPolicyError {
+    /// The policies differ in more than their logs.
+    #[error("the policies do not have the same cosigners and quorum")]
+    DifferentQuorums,
+    /// The combined policy is invalid.
+    #[error(transparent)]
+    Invalid(#[from] PolicyFileError),
+    /// The name of a log is not the origin of a ledger.
+    #[error(transparent)]
+    Origin(#[from] NameError),
+    /// The policy lists no log.
+    #[error("it lists no log")]
+    NoLog,
+    /// The logs belong to different clusters.
+    #[error("its logs belong to two clusters, {0} and {1}")]
+    TwoClusters(ClusterOrigin, ClusterOrigin),
+}
+
+/// One policy for the logs and administrators of all of these.
+pub fn one_policy(policies: &[Policy]) -> Result<Option<Policy>, ClusterPolicyError> {
+    let Some((first, others)) = policies.split_first() else { return Ok(None) };
+    if others.is_empty() {
+        return Ok(Some(first.clone()));
+    }
+    if !others.iter().all(|other| first.has_same_rules(other)) {
+        return Err(ClusterPolicyError::DifferentQuorums);
+    }
+    Ok(Some(first.merge(others)?))
+}
+
+/// The cluster that the logs of a policy belong to. All of them must belong to the same one.
+pub fn cluster_of(policy: &Policy) -> Result<ClusterOrigin, ClusterPolicyError> {
+    let mut clusters = policy.logs().iter().map(|log| {
+        let origin = Origin::parse(log.key().name());
+        origin.map(|origin| origin.cluster().clone())
+    });
+    let first = clusters.next().ok_or(ClusterPolicyError::NoLog)??;
+    for cluster in clusters {
+        let cluster = cluster?;
+        if cluster != first {
+            return Err(ClusterPolicyError::TwoClusters(first, cluster));
+        }
+    }
+    Ok(first)
 }
