@@ -16,7 +16,6 @@ mod certificate;
 mod config;
 pub mod console;
 mod error;
-mod expiry;
 mod limits;
 mod problem;
 mod rekor;

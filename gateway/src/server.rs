@@ -10,10 +10,9 @@ use quorate_net::tls::{self, Listener, Security};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-use crate::certificate::Certificate;
+use crate::certificate::{self, Certificate};
 use crate::config::Config;
 use crate::error::GatewayError;
-use crate::expiry;
 use crate::problem::Problem;
 use crate::rekor::Rekor;
 use crate::router::{Services, router};
@@ -76,7 +75,7 @@ impl Gateway {
                 () = stop => {}
                 () = watch_cluster(&services) => {}
                 () = maintain(&services, certificate.as_ref()) => {}
-                () = expiry::watch(certificate.as_ref(), required_log(&services), &services.telemetry) => {}
+                () = certificate::watch(certificate.as_ref(), required_log(&services), &services.telemetry) => {}
             }
             services.unready.send_replace(Some("the gateway is stopping".to_owned()));
             sleep(config.limits.shutdown_delay).await;

@@ -3,8 +3,7 @@
 use quorate_notary::RegistryImage;
 
 use super::images::digest_in;
-use super::review::Request;
-use super::workload::spec_pointer;
+use super::review::{Request, spec_pointer};
 
 /// The images that the webhooks find in a review, each as a JSON pointer into its object and a reference.
 ///

@@ -13,8 +13,7 @@ use quorate_notary::{Artifact, Artifacts, Error, ImageError, Outcome, RegistryIm
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::deadlines::Deadlines;
-use super::reader::{Found, ImageReader};
-use super::secrets::PullSecrets;
+use super::reader::{Found, ImageReader, PullSecrets};
 use crate::telemetry::Telemetry;
 
 /// Images that take longer to read no longer hold up the ledger. Known ones take no time, and so need only one lookup.

@@ -7,27 +7,22 @@
 //! | `/admission/GATE/break-glass` | the validating webhook | refuses only what is proven untrusted |
 //! | `/admission/pods`, `/admission/pods.json` | administrators | lists the running Pods that fail their policy now |
 //!
-//! No path is served without a credential: a token in a header (`tokens`), or at the end of a webhook's path (`paths`).
+//! No path is served without a credential: a token in a header (`service`), or at the end of a webhook's path (`paths`).
 //!
 //! Only the validating webhook decides, because it sees the object after every other webhook has changed it.
 
 mod deadlines;
-mod findings;
 mod flights;
 #[cfg(feature = "fuzzing")]
 mod fuzz;
 mod images;
 mod kubernetes;
-mod mirror;
 mod monitor;
 mod paths;
 mod reader;
 mod review;
-mod secrets;
 mod service;
-mod tokens;
 mod webhook;
-mod workload;
 
 #[cfg(feature = "fuzzing")]
 pub use fuzz::fuzz_admission_review;

@@ -17,7 +17,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::kubernetes::{Api, ApiError};
-use super::workload::list;
+use super::review::list;
 
 const MIN_TOKEN_BYTES: usize = 32;
 const INTERVAL: Duration = Duration::from_secs(5);

@@ -21,9 +21,8 @@ use super::deadlines::Deadlines;
 use super::images::{Check, ImageGate, Verdict};
 use super::kubernetes::Api;
 use super::paths::Scope;
-use super::review::{Change, Request};
-use super::secrets::PullSecrets;
-use super::workload::{ImageUse, spec_pointer};
+use super::reader::PullSecrets;
+use super::review::{Change, ImageUse, Request, spec_pointer};
 use crate::problem::Problem;
 
 /// A response names at most this many refusals, each in at most this many characters.

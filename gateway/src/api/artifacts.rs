@@ -13,8 +13,7 @@ use quorate_sigstore::{Log, Search, SignerId};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::body::{Object, nonzero};
-use super::input::Call;
+use super::input::{Call, Object, nonzero};
 use crate::problem::Problem;
 use crate::web::Document;
 

@@ -10,8 +10,7 @@ use quorate_sigstore::{
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
-use super::body::Data;
-use super::input::Call;
+use super::input::{Call, Data};
 use crate::problem::Problem;
 use crate::web::{Document, JSON, response};
 

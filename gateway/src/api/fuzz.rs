@@ -3,13 +3,13 @@
 use axum::http::{HeaderMap, HeaderValue, Method};
 use quorate_client::{Revision, Transaction};
 
-use super::body;
 use super::conditions::{Conditions, ETag};
+use super::input;
 use super::writes::parse_transaction;
 
 /// The transaction that a request body describes.
 pub fn fuzz_transaction_body(input: &[u8]) -> Option<Transaction> {
-    parse_transaction(body::parse(input).ok()?).ok()
+    parse_transaction(input::parse(input).ok()?).ok()
 }
 
 /// Whether a write with this `If-Match` header may replace a key at this revision.

@@ -6,8 +6,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::artifacts::{MAX_AUTHENTICATE_BYTES, MAX_AUTHENTICATED, Named, identify};
-use super::body::Object;
-use super::input::Call;
+use super::input::{Call, Object};
 use crate::problem::Problem;
 use crate::web::Document;
 

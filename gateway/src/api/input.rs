@@ -1,22 +1,32 @@
-//! Parses the parameters and headers of requests. An unknown parameter is an error, and an empty one is unset.
+//! Parses the parameters, headers and bodies of requests. An unknown parameter is an error, and an empty one is unset.
+//!
+//! In a JSON body, an unknown field is an error, because ignoring a misspelt condition would drop it.
+//!
+//! Generated clients send an unset field as `null`, or as the zero value of its type. Every optional field accepts `null`. A zero value
+//! means unset only where the operation says so, because some have a meaning, such as revision 0.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::{collections::BTreeMap, fmt, marker::PhantomData, sync::Arc};
 
-use axum::Extension;
-use axum::body::to_bytes;
-use axum::extract::{FromRequest, Request};
-use axum::http::{HeaderMap, Method, StatusCode, header::CONTENT_TYPE};
+use axum::{
+    Extension,
+    body::to_bytes,
+    extract::{FromRequest, Request},
+    http::{HeaderMap, Method, StatusCode, header::CONTENT_TYPE},
+};
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 use quorate_client::{Client, Ledger, LogIndex, ReadOptions};
-use serde::de::DeserializeOwned;
+use serde::{
+    Deserialize, Deserializer,
+    de::{DeserializeOwned, Error as _, MapAccess, Visitor, value::MapAccessDeserializer},
+};
 
-use super::body;
-use super::callers::Callers;
-use super::conditions::{Conditions, reject_conditions};
-use crate::problem::Problem;
-use crate::web::JSON;
+use super::{
+    callers::Callers,
+    conditions::{Conditions, reject_conditions},
+};
+use crate::{problem::Problem, web::JSON};
 
 const DEFAULT_LIMIT: u16 = 100;
 const MAX_LIMIT: u16 = 1_000;
@@ -108,7 +118,7 @@ impl Call {
     pub(super) fn limit(&self) -> Result<u16, Problem> {
         let parse = |text: &str| decimal(text)?.try_into().ok().filter(|limit| *limit <= MAX_LIMIT);
         let limit = self.parameter("limit", &format!("a number from 1 to {MAX_LIMIT}"), parse)?;
-        Ok(body::nonzero(limit).unwrap_or(DEFAULT_LIMIT))
+        Ok(nonzero(limit).unwrap_or(DEFAULT_LIMIT))
     }
 
     pub(super) fn index(&self, name: &str) -> Result<Option<u64>, Problem> {
@@ -141,7 +151,7 @@ impl Call {
             return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "invalid_argument", detail)
                 .about("Content-Type"));
         }
-        body::parse(&self.body)
+        parse(&self.body)
     }
 }
 
@@ -163,4 +173,93 @@ pub(super) fn decimal(text: &str) -> Option<u64> {
 
 pub(super) fn as_of(index: Option<u64>) -> ReadOptions {
     index.map(LogIndex::new).into_iter().fold(ReadOptions::new(), ReadOptions::at)
+}
+
+pub(super) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {
+    // .NET's writers begin UTF-8 with a byte order mark.
+    let mut json =
+        serde_json::Deserializer::from_slice(body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body));
+    let Object(parsed) = serde_path_to_error::deserialize(&mut json).map_err(|error| locate(&error))?;
+    json.end().map_err(|error| Problem::invalid(format!("body: {error}")))?;
+    Ok(parsed)
+}
+
+fn locate(error: &serde_path_to_error::Error<serde_json::Error>) -> Problem {
+    let cause = error.inner();
+    let message = cause.to_string();
+    let mut path = Vec::from_iter(error.path().iter().next().map(|_| error.path().to_string()));
+    // Serde reports these at the object that contains the field.
+    let named = ["missing field `", "duplicate field `"].iter().find_map(|start| message.strip_prefix(start));
+    path.extend(named.and_then(|rest| rest.split('`').next()).map(str::to_owned));
+    if path.is_empty() || !cause.is_data() {
+        return Problem::invalid(format!("body: {message}"));
+    }
+    Problem::invalid_field(path.join("."), message)
+}
+
+/// Treats the zero value of a type as unset.
+pub(super) fn nonzero<T: Default + PartialEq>(value: Option<T>) -> Option<T> {
+    value.filter(|value| *value != T::default())
+}
+
+/// A JSON object. Serde would also accept a struct as an array of its fields.
+#[derive(Default, PartialEq)]
+pub(super) struct Object<T>(pub(super) T);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Fields<T>(PhantomData<T>);
+        impl<'de, T: Deserialize<'de>> Visitor<'de> for Fields<T> {
+            type Value = T;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("an object")
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<T, A::Error> {
+                T::deserialize(MapAccessDeserializer::new(map))
+            }
+        }
+        deserializer.deserialize_map(Fields(PhantomData)).map(Self)
+    }
+}
+
+/// A key, a value or a file: a string, `{"utf8": …}` or `{"base64": …}`.
+#[derive(Default, PartialEq)]
+pub(super) struct Data(pub(super) Vec<u8>);
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Encodings {
+    utf8: Option<String>,
+    base64: Option<String>,
+}
+
+impl<'de> Deserialize<'de> for Data {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Forms;
+        impl<'de> Visitor<'de> for Forms {
+            type Value = Vec<u8>;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a string, or an object with either utf8 or base64")
+            }
+
+            fn visit_str<E>(self, text: &str) -> Result<Vec<u8>, E> {
+                Ok(text.into())
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Vec<u8>, A::Error> {
+                let Encodings { utf8, base64 } = Encodings::deserialize(MapAccessDeserializer::new(map))?;
+                match (utf8.as_deref(), base64.as_deref()) {
+                    (Some(text), None | Some("")) => Ok(text.into()),
+                    (None | Some(""), Some(text)) => {
+                        STANDARD.decode(text).map_err(|_| A::Error::custom("expected padded standard base64"))
+                    }
+                    _ => Err(A::Error::custom("expected either utf8 or base64")),
+                }
+            }
+        }
+        deserializer.deserialize_any(Forms).map(Self)
+    }
 }

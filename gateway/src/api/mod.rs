@@ -2,7 +2,6 @@
 
 mod artifacts;
 mod attestations;
-mod body;
 mod callers;
 mod conditions;
 #[cfg(feature = "fuzzing")]

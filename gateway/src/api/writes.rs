@@ -16,9 +16,8 @@ use quorate_core::entry::MAX_KEY_LEN;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
-use super::body::{Data, Object, nonzero};
 use super::conditions::{Conditions, ETag, IF_MATCH, precondition_failed};
-use super::input::{Call, decimal};
+use super::input::{Call, Data, Object, decimal, nonzero};
 use super::output::checkpoint;
 use crate::problem::Problem;
 use crate::web::Document;

@@ -18,11 +18,10 @@ pub(crate) mod guard;
 mod host;
 mod impact;
 mod node;
-mod page;
 pub(crate) mod public;
 pub(crate) mod server;
 mod user;
 
 pub use node::serve_for_node;
-pub use page::{IS_BUILT, single_file};
+pub use server::{IS_BUILT, single_file};
 pub use user::serve_for_user;

@@ -68,7 +68,7 @@ webhooks:
 has(object.spec.jobTemplate) ? object.spec.jobTemplate != oldObject.spec.jobTemplate : object.spec != oldObject.spec))
 {{- end }}
 
-{{/* CEL: the number of Pods that the named object asks for. The gateway computes the same in workload.rs. */}}
+{{/* CEL: the number of Pods that the named object asks for. The gateway computes the same in review.rs. */}}
 {{- define "quorate.workloadSize" -}}
 (has({{ . }}.spec.suspend) && {{ . }}.spec.suspend ? 0 : has({{ . }}.spec.replicas) ? {{ . }}.spec.replicas :
 has({{ . }}.spec.parallelism) ? {{ . }}.spec.parallelism : request.kind.kind == 'Scale' ? 0 : 1)
