@@ -2,7 +2,10 @@
 //!
 //! Each ledger has its own idempotency keys, and a frozen ledger recognises a request only until its `not_after`. A request that a rotated
 //! ledger may have committed is therefore [looked up](find_request) there before it is sent to the next one.
+//!
+//! Writers also learn here which ledger of a trail takes their writes.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::try_join_all;
@@ -12,9 +15,9 @@ use quorate_client::{
     Transaction, TransactionId, TransactionRecord, TreeSize, Wait,
 };
 use quorate_core::hash::sha256;
+use tokio::sync::Mutex;
 
-use crate::route::Route;
-use crate::trail::Member;
+use crate::trail::{Member, Trail};
 
 /// A request is valid for at most 15 minutes, and a client's clock may differ from block time by 5.
 const LOOKBACK_MICROS: u64 = 20 * 60 * Micros::PER_SECOND;
@@ -228,4 +231,59 @@ async fn within<T>(
         let last = "the current ledger of the trail was not found in time".to_owned();
         Err(Error::unavailable(Outcome::NotDone, 1, last))
     })
+}
+
+/// A writer's view of a trail. It is read once, and again only when a ledger refuses a write. Clones share it.
+#[derive(Debug, Clone)]
+pub struct Route {
+    first: Ledger,
+    known: Arc<Mutex<Option<Trail>>>,
+}
+
+impl Route {
+    /// Makes no call.
+    #[must_use]
+    pub fn new(first: &Ledger) -> Self {
+        Self { first: first.clone(), known: Arc::default() }
+    }
+
+    /// The trail as far as it is known.
+    ///
+    /// # Errors
+    /// As [`Trail::open`].
+    pub async fn trail(&self) -> Result<Trail, Error> {
+        Ok(self.open(&mut *self.known.lock().await).await?.clone())
+    }
+
+    /// The last ledger that is known.
+    ///
+    /// # Errors
+    /// As [`Trail::open`].
+    pub async fn current(&self) -> Result<Ledger, Error> {
+        Ok(self.open(&mut *self.known.lock().await).await?.current().clone())
+    }
+
+    /// The ledger that is current now, if `error` is a refusal of a write by `ledger`, and `_system` proves that it was rotated.
+    ///
+    /// # Errors
+    /// As [`Trail::open`].
+    pub async fn after_refusal(&self, ledger: &Ledger, error: &Error) -> Result<Option<Ledger>, Error> {
+        if !matches!(error, Error::Frozen { .. }) && !error.is_dropped() {
+            return Ok(None);
+        }
+        let mut known = self.known.lock().await;
+        let trail = self.open(&mut known).await?;
+        if trail.current().name() == ledger.name() {
+            Box::pin(trail.refresh()).await?;
+        }
+        Ok(Some(trail.current().clone()).filter(|current| current.name() != ledger.name()))
+    }
+
+    async fn open<'a>(&self, known: &'a mut Option<Trail>) -> Result<&'a mut Trail, Error> {
+        let trail = match known.take() {
+            Some(trail) => trail,
+            None => Box::pin(Trail::open(&self.first)).await?,
+        };
+        Ok(known.insert(trail))
+    }
 }

@@ -17,15 +17,13 @@ mod handover;
 mod link;
 pub mod names;
 pub mod offline;
-mod route;
 mod trail;
 
-pub use append::{AppendOptions, Appended, Lookup, find_request};
+pub use append::{AppendOptions, Appended, Lookup, Route, find_request};
 pub use erasure_proof::ErasureProof;
 pub use erasures::{Erasures, EventRef};
 pub use error::Error;
 pub use handover::{Carried, CarriedPosition, MAX_POSITION_BYTES, complete_rotations};
 pub use link::Link;
 pub use quorate_client::Rotation;
-pub use route::Route;
 pub use trail::{Member, Trail};

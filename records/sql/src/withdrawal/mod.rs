@@ -5,8 +5,6 @@
 
 mod destination;
 mod effect;
-mod elsewhere;
 
 pub use destination::Destination;
-pub use effect::Withdrawal;
-pub use elsewhere::Choice;
+pub use effect::{Choice, Withdrawal};
