@@ -1,6 +1,5 @@
 //! Why a gate refuses or allows an artifact, who caused that, and what would lift it: see [`Gate::explain`](crate::Gate::explain).
 
-mod authors;
 mod chain;
 mod report;
 

@@ -1,20 +1,24 @@
 //! Reads the SBOMs and attestations that a verdict needs, and only one of the SBOMs that list the same components.
 //!
 //! That two SBOMs have the same [listing](quorate_verdict::rule::listing_of) is known from the claim in a record, or from a
-//! [memo](super::memo) of an earlier check. Either is used only if an SBOM with that listing was really read, and if the parts of the
+//! memo of an earlier check. Either is used only if an SBOM with that listing was really read, and if the parts of the
 //! other one are still in the ledger. If not, the rule asks for the file again, and it is then read.
+//!
+//! A memo remembers which SBOMs of an artifact list the same components, for those whose records do not say so.
+//! It holds only hashes that this machine has computed from verified files, so it keeps nothing that an erasure would have to
+//! reach. It is a sequence of entries of three hashes: of the file's location, of the writes of its parts, and its listing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use quorate_client::{Hash, LogIndex, Written};
+use quorate_core::hash::sha256;
 use quorate_verdict::StoredFile;
 use quorate_verdict::rule::{Facts, ParsedFile, Statement};
 use tokio::sync::Semaphore;
 
 use super::current::footprint;
 use super::handle::{IN_FLIGHT, Notary};
-use super::memo::{self, Memo, Remembered};
 use crate::batch::BatchLimit;
 use crate::error::Error;
 use crate::source::blocking;
@@ -58,7 +62,7 @@ impl Documents {
         for (file, statement) in &mut statements {
             statement.listing = statement.listing.filter(|_| self.claimed.insert(file.clone()));
         }
-        let mut memos = memo::load(notary, &statements).await;
+        let mut memos = load_memos(notary, &statements).await;
         let (unread, repetitions) = self.select(facts, &statements, &memos);
         let read = async {
             let (small, large): (Vec<_>, Vec<_>) =
@@ -83,7 +87,7 @@ impl Documents {
         let ((), present) = futures::try_join!(read, notary.present_parts(&repetitions))?;
         for (Repetition { file, remembered, .. }, parts) in repetitions.into_iter().zip(present) {
             match (remembered, parts) {
-                (Some(known), Some(parts)) if known.parts == memo::digest_of(&parts) => {
+                (Some(known), Some(parts)) if known.parts == digest_of(&parts) => {
                     facts.add_known_sbom(file, known.listing);
                 }
                 (None, Some(parts)) => {
@@ -97,7 +101,7 @@ impl Documents {
                 _ => {}
             }
         }
-        memo::store(notary, memos).await;
+        store_memos(notary, memos).await;
         Ok(())
     }
 
@@ -136,7 +140,7 @@ impl Documents {
 }
 
 impl Notary {
-    /// Reads and parses files. Also returns the [digest](memo::digest_of) of the writes of each.
+    /// Reads and parses files. Also returns the [digest](digest_of) of the writes of each.
     async fn read_files(&self, files: Vec<StoredFile>) -> Result<Vec<(ParsedFile, Hash)>, Error> {
         let _reserved = self.allowance.reserve(files.iter().map(|file| file.size).sum()).await?;
         let mut contents: Vec<_> =
@@ -178,7 +182,7 @@ impl Notary {
         let turn = PARSING.acquire_many(u32::try_from(length).unwrap_or(u32::MAX).min(PARSED_AT_ONCE)).await;
         let parse = move || {
             let parse = |(file, (bytes, parts)): (_, (Vec<u8>, Vec<_>))| {
-                (ParsedFile::new(file, &bytes), memo::digest_of(&parts))
+                (ParsedFile::new(file, &bytes), digest_of(&parts))
             };
             let parsed = files.into_iter().zip(contents).map(parse).collect();
             drop(turn);
@@ -214,4 +218,72 @@ impl Notary {
         let calls: Vec<_> = calls.into_iter().map(read).collect();
         futures::stream::iter(calls).buffered(4 * IN_FLIGHT).try_concat().await
     }
+}
+
+/// The SBOMs of one artifact that this machine has parsed.
+#[derive(Debug, Default)]
+pub(super) struct Memo {
+    files: BTreeMap<Hash, Remembered>,
+    has_changed: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Remembered {
+    /// See [`digest_of`].
+    pub(super) parts: Hash,
+    pub(super) listing: Hash,
+}
+
+impl Memo {
+    pub(super) fn get(&self, file: &StoredFile) -> Option<Remembered> {
+        self.files.get(&id_of(file)).copied()
+    }
+
+    pub(super) fn insert(&mut self, file: &StoredFile, remembered: Remembered) {
+        self.has_changed |= self.files.insert(id_of(file), remembered) != Some(remembered);
+    }
+}
+
+/// Identifies the very writes that hold a file. Each has a random salt, so no other write has the same digest.
+fn digest_of(parts: &[Written]) -> Hash {
+    sha256(&Vec::from_iter(parts.iter().map(|part| &part.value_digest.as_bytes()[..])))
+}
+
+/// The memos of the artifacts that have several files without a claim, by the digest of the artifact.
+async fn load_memos(notary: &Notary, statements: &BTreeMap<StoredFile, Statement>) -> BTreeMap<String, Memo> {
+    let mut seen = BTreeSet::new();
+    let mut memos = BTreeMap::new();
+    for Statement { subject, listing, .. } in statements.values() {
+        if listing.is_none() && !seen.insert(subject) && !memos.contains_key(subject) {
+            let bytes = notary.ledger.client().load_memo(name_of(notary, subject)).await.unwrap_or_default();
+            let entries =
+                bytes.as_chunks::<32>().0.as_chunks::<3>().0.iter().map(|entry| entry.map(Hash::new));
+            let files = entries.map(|[id, parts, listing]| (id, Remembered { parts, listing })).collect();
+            memos.insert(subject.clone(), Memo { files, has_changed: false });
+        }
+    }
+    memos
+}
+
+/// Stores the memos that would save a later check any work.
+async fn store_memos(notary: &Notary, memos: BTreeMap<String, Memo>) {
+    for (subject, Memo { files, has_changed }) in memos {
+        let listings: BTreeSet<_> = files.values().map(|it| it.listing).collect();
+        if has_changed && listings.len() < files.len() {
+            let hashes =
+                files.into_iter().flat_map(|(id, Remembered { parts, listing })| [id, parts, listing]);
+            let bytes = hashes.flat_map(|hash| *hash.as_bytes()).collect();
+            notary.ledger.client().store_memo(name_of(notary, &subject), bytes).await;
+        }
+    }
+}
+
+fn name_of(notary: &Notary, subject: &str) -> Hash {
+    let ledger = &notary.ledger;
+    sha256(&[format!("quorate memo of SBOMs v1\n{}/{}\n{subject}", ledger.client().cluster(), ledger.name())
+        .as_bytes()])
+}
+
+fn id_of(StoredFile { prefix, sha256: digest, size }: &StoredFile) -> Hash {
+    sha256(&[format!("{prefix}/{digest} {size}").as_bytes()])
 }

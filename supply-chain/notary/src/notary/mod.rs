@@ -16,7 +16,6 @@ mod indexing;
 mod inspect;
 mod list;
 mod lookup;
-mod memo;
 mod migrate;
 mod notarize;
 mod people;

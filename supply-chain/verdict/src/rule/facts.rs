@@ -1,4 +1,6 @@
 //! Collects verified reads until they determine a verdict. It asks for what it lacks, and never concludes from less.
+//!
+//! The facts include the SBOMs and attestations that have been read, or that are known without reading them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,13 +12,13 @@ use quorate_keys::registry::{ATTESTATION, INDEXED, MIGRATED_AND_SEALED, RETRACTI
 
 use super::advisory::{Exception, StatedRange};
 use super::aliases::Aliases;
-use super::files::Files;
 use super::footprint;
 use super::history::{Content, Write};
 use super::index::Index;
 use super::judge::{Judgement, Search};
+use super::listing::Listings;
 use super::names::{Names, Selected};
-use super::needs::{Needs, Room};
+use super::needs::{Needs, Room, Statement};
 use super::parsed_file::{Held, ParsedFile};
 use super::ranges::Ranges;
 use super::retraction::Retractions;
@@ -370,5 +372,38 @@ impl Facts {
             self.review_of(artifact, &search, needs)
         };
         artifacts.iter().filter_map(review).collect()
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Files {
+    pub(super) read: BTreeMap<StoredFile, Held>,
+    /// For a file that is present but unread, the newest write of any of its parts.
+    unchanged: BTreeMap<StoredFile, LogIndex>,
+    pub(super) listings: Listings,
+    footprint: usize,
+}
+
+impl Files {
+    pub(super) fn insert(&mut self, ParsedFile { file, content, listed }: ParsedFile) {
+        listed.into_iter().for_each(|listed| self.listings.insert(listed));
+        self.footprint += content.footprint();
+        self.read.insert(file, content);
+    }
+
+    pub(super) fn insert_unchanged(&mut self, file: StoredFile, since: LogIndex) {
+        self.footprint += footprint::KEY;
+        self.unchanged.insert(file, since);
+    }
+
+    /// The listing that a statement claims for an unread file, if an SBOM with that listing was read. The claim counts for this
+    /// statement alone, because its writer could as well have attached that other SBOM.
+    pub(super) fn presumed(&self, file: &StoredFile, statement: &Statement) -> Option<Held> {
+        let is_as_stated = self.unchanged.get(file).is_some_and(|since| *since < statement.index);
+        statement.listing.filter(|it| is_as_stated && self.listings.listings.contains_key(it)).map(Held::Sbom)
+    }
+
+    pub(super) const fn footprint(&self) -> usize {
+        self.footprint + self.listings.footprint
     }
 }

@@ -11,7 +11,6 @@ mod assessment;
 mod examination;
 mod facts;
 mod feed;
-mod files;
 mod footprint;
 mod history;
 mod index;
