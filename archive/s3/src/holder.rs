@@ -89,8 +89,6 @@ fn proc_path(name: &str) -> Option<String> {
     cfg!(target_os = "linux").then(|| format!("/proc/{name}"))
 }
 
-#[cfg(target_os = "linux")]
-
 const LEASE: &str = "lease ";
 
 /// The store's times are rounded to seconds.
@@ -137,6 +135,7 @@ impl Terms {
     }
 }
 
+#[cfg(target_os = "linux")]
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -280,12 +280,12 @@ fn table(ledgers: &[AuditedLedger]) -> String {
             &audited.signatures.map_or_else(|| "not checked".to_owned(), |count| count.to_string()),
         ]);
     }
-    let notes = document.ledgers.iter().filter_map(|audited| {
+    let notes = ledgers.iter().filter_map(|audited| {
         let size = audited.unaudited_from?;
         Some(format!("{} was dropped, and is not audited beyond size {size}\n", audited.name))
     });
     let notes: String = notes.collect();
-    let conclusion = match notes.is_empty() && document.ledgers.iter().all(|it| it.signatures.is_some()) {
+    let conclusion = match notes.is_empty() && ledgers.iter().all(|it| it.signatures.is_some()) {
         true => "all checkpoints match the recomputed entries, and all nodes agree",
         false => "the audit is partial; what it checked matches",
     };

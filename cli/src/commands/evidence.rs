@@ -246,8 +246,8 @@ mod tests {
     /// Not by `Cli::run`, which would have every command compiled a second time for the tests.
     fn verified(file: &str, policy: &str) -> Result<Exit, CliError> {
         let line = ["quorate", "-o", "json", "evidence", "verify", file, "--policy", policy];
-        let args = Args { command: Command::Verify { file: file.into(), cluster_file: None } };
-        run(&Cli::try_parse_from(line).unwrap().global, &args)
+        let command = Command::Verify { file: file.into(), cluster_file: None };
+        run(&Cli::try_parse_from(line).unwrap().global, &command)
     }
 
     #[test]

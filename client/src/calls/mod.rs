@@ -46,7 +46,7 @@ pub use access::{
 };
 pub use append::{Appended, EventStream};
 pub use cluster::{
-    ErasureStatus, Freeze, LedgerInfo, LedgerStatus, Member, RefusedPeer, SnapshotTransfer, Status,
+    ErasureStatus, Freeze, LedgerInfo, LedgerStatus, Member, RefusedPeer, SnapshotTransfer, Status, Trouble,
     WitnessStatus,
 };
 pub use continuity::{Continuity, Loss, Seen};

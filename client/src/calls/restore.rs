@@ -16,7 +16,6 @@ use super::system_records::unreadable;
 use crate::client::Client;
 use crate::error::{Error, Outcome};
 use crate::transport::Rpc as _;
-use crate::trust::Prover as _;
 
 /// How long the other nodes have to prove an acceptance, once one has proven that the restore was pending.
 const ACCEPTANCE_TIMEOUT: Duration = Duration::from_secs(1);

@@ -14,7 +14,7 @@
 //! <directory>/….new                           being written
 //! ```
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 

@@ -143,6 +143,7 @@ impl Zipf {
 }
 
 #[cfg(test)]
+#[expect(clippy::float_arithmetic, reason = "statistics")]
 mod tests {
     use std::collections::BTreeSet;
 

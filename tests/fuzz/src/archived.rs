@@ -69,7 +69,7 @@ fn exported(home: &Path) -> Ledger {
     cluster.ledgers[1] = Ledger::with_story();
     cluster.backup(&home.join("backup")).unwrap();
     for directory in ["plain", "encrypted"].map(|directory| home.join(directory)) {
-        Archive::open(&home.join("backup")).unwrap().export(&directory, |_| {}).unwrap();
+        Archive::open(&home.join("backup")).unwrap().export_for(&directory, None, |_| {}).unwrap();
         Export::open(&directory).unwrap().begin_index(&name(&cluster.ledgers[1])).unwrap();
     }
     Export::open(&home.join("encrypted")).unwrap().encrypt(&Recipients::parse([RECIPIENT]).unwrap()).unwrap();

@@ -70,7 +70,7 @@ fn backed_up(home: &Path) -> (Cluster, Policy, Policy) {
     writer.keep_epochs(ListEpochsResponse { epochs, evidence: Vec::new() }.encode_to_vec());
     cluster.ledgers.iter().for_each(|ledger| write(&mut writer, ledger, &[2, 3]).unwrap());
     writer.publish(&present).unwrap();
-    Archive::open(&home.join("archive")).unwrap().export(&home.join("export"), |_| {}).unwrap();
+    Archive::open(&home.join("archive")).unwrap().export_for(&home.join("export"), None, |_| {}).unwrap();
     (cluster, founders, present)
 }
 

@@ -7,7 +7,7 @@ use quorate_bench::chart::{Chart, Point};
 use quorate_bench::{Call, Config, Failures, Progress, Quantiles, Report};
 use serde::Serialize;
 
-use crate::output::text::{self, thousands};
+use crate::output::text::thousands;
 use crate::output::{Output, Table, time};
 
 /// The kinds of failures that occurred, the worst first.

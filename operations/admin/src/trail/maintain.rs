@@ -21,7 +21,7 @@ use super::error::TrailError;
 use super::rotate::{NotaryRecords, Rotation, advance, check, plan_repair, repair};
 use super::schedule::Period;
 use crate::backup::{Archives, BackupError, below};
-use crate::retention::{ArchiveErasures, Destruction, apply_erasures, archives};
+use crate::retention::{ArchiveErasures, Destruction, apply_erasures, retire};
 
 /// What [`maintain`] is to do.
 pub struct Schedule {

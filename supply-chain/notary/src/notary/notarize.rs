@@ -188,7 +188,7 @@ impl Notary {
             return Err(Error::SbomWithoutSubject);
         }
         let mut sboms = Vec::new();
-        for &path in paths {
+        for path in paths {
             let file = path.clone();
             let bytes = blocking("reading the SBOM", move || Ok(read_list(&file)?)).await?;
             let ParsedSbom { format, components, subject, unnamed, notices, .. } =

@@ -80,7 +80,7 @@ fn the_signature_must_cover_the_content_even_if_the_log_says_so() {
         refuses(&root, &forged.bundle(&[instance.entry(&forged, kind, AT)], &[]), "signature does not match");
     }
     let bundle = instance.logged(&signer.attest());
-    assert_eq!(verify(&root, &bundle).unwrap().credential().identity(), Some("dev@example.org"));
+    assert_eq!(verify(&root, &bundle).unwrap().credential.identity(), Some("dev@example.org"));
     refuses(&root, &with(&bundle, "/dsseEnvelope/payloadType", "text/plain"), "signature does not match");
     let twice = vec![bundle["dsseEnvelope"]["signatures"][0].clone(); 2];
     refuses(&root, &with(&bundle, "/dsseEnvelope/signatures", twice), "exactly one signature");
@@ -101,7 +101,7 @@ fn a_bundle_without_a_certificate_needs_the_key_that_was_logged() {
         let stamp = [instance.stamper.timestamp(&signature.bytes, AT)];
         let bundle = |logged| parse_bundle(&signature.bundle(&[instance.entry(logged, kind, AT)], &stamp));
         let keys = [other.public_key(), signer.public_key()];
-        assert_eq!(root.verify(&bundle(&signature), &keys).unwrap().credential().key().id(), keys[1].id());
+        assert_eq!(root.verify(&bundle(&signature), &keys).unwrap().credential.key().id(), keys[1].id());
         assert!(
             root.verify(&bundle(&signature), &keys[..1]).unwrap_err().to_string().contains("no known key")
         );
