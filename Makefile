@@ -139,26 +139,32 @@ background-%:
 
 # make test
 
-.PHONY: test test-stages end-to-end cpu-bound integration gateway-basic lint-client doc-test simulation-short version-check
+.PHONY: test test-stages alone cpu-bound cluster-tests crate-tests gateway-basic lint-client doc-test simulation-short version-check
 ## Run those checks, and test the cluster and the applications end to end
 test:
 	@tools/list-skipped $(MAKE) test-stages
 
-# Tests of clusters sometimes leave the CPUs idle, so the checks that do not depend on timing run at the same time.
+# Both stages keep all CPUs busy. The tests that depend on timing share them only with checks of the lowest priority. The others
+# often wait for timers or the disk, and cargo runs one test program at a time, so two programs run at once.
 test-stages: setup-tests fmt build-all
-	@$(MAKE) -j end-to-end background-cpu-bound
+	@$(MAKE) -j --assume-old=build-all alone background-cpu-bound
+	@$(MAKE) -j --keep-going --assume-old=build-all cluster-tests crate-tests
 
-end-to-end:
-	@$(MAKE) -j1 --assume-old=build-all unit integration gateway-basic
+alone: build-all
+	$(TEST) --no-fail-fast --test cluster -- --test-threads 1 alone::
 
 cpu-bound: lint lint-client doc-test simulation-short version-check
 
 # The modules of the cluster tests that test other languages and tools rather than Quorate's features.
 INTEROP_MODULES := compare:: conformance:: programs::
-INTEGRATION = $(TEST) --no-fail-fast --test '*' -- --test-threads $$(($$(nproc) + 1))
+THREADS = --test-threads $$(($$(nproc) + 1))
 
-integration: setup-tests build-all
-	$(INTEGRATION) $(addprefix --skip ,$(INTEROP_MODULES))
+cluster-tests: build-all
+	$(TEST) --no-fail-fast --test 'c*' -- $(THREADS) $(addprefix --skip ,alone:: $(INTEROP_MODULES))
+
+# Its output is held back, so that it does not mix with that of the cluster tests.
+crate-tests: gateway-basic
+	@output="$$($(TEST) --no-fail-fast --lib --bins --test '[!c]*' -- $(THREADS) 2>&1)"; status=$$?; echo "$$output"; exit $$status
 
 gateway-basic: build-all
 	tests/scenarios/run $(DEBUG)/quorate --basic
@@ -181,7 +187,7 @@ version-check:
 # make test-interop
 
 # The suites. `suite.NAME` is the command of one, and the lists below say when it runs.
-suite.programs = $(INTEGRATION) $(INTEROP_MODULES)
+suite.programs = $(TEST) --no-fail-fast --test cluster -- $(THREADS) $(INTEROP_MODULES)
 suite.deploy = tools/deploy-test $(DEBUG)/quorate
 suite.python-build = client/python/check --build
 suite.go-lint = client/go/check --lint

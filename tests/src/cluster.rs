@@ -346,15 +346,10 @@ impl Drop for Cluster {
     }
 }
 
-/// The command by which a release makes the files of an open cluster, without the arguments that name the nodes. Release 0.1.0
-/// knows no others.
+/// The command that makes the files of an open cluster, without the arguments that name the nodes.
 pub fn init(program: &Path, out: &Path) -> Command {
-    let help =
-        Command::new(program).args(["init", "--help"]).output().expect("the quorate binary can be run");
-    let knows_closed = String::from_utf8_lossy(&help.stdout).contains("--open");
     let mut init = Command::new(program);
-    init.args(["init", "--name", "test.example/cluster"]).args(knows_closed.then_some("--open"));
-    init.arg("--out").arg(out);
+    init.args(["init", "--name", "test.example/cluster", "--open", "--out"]).arg(out);
     init
 }
 

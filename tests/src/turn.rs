@@ -1,4 +1,5 @@
-//! Decides which tests run at the same time. Tests mostly wait for their clusters, so they overlap, except for those in [`ALONE`].
+//! Decides which tests run at the same time. Tests mostly wait for their clusters, so they overlap, except for those in the
+//! module `alone`.
 //!
 //! A test takes its turn when it asks for the binary that it tests, which it cannot forget. This relies on the test runner, which
 //! gives each test a thread with the name of the test.
@@ -7,18 +8,6 @@ use std::{
     sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard},
     thread,
 };
-
-/// The modules whose tests saturate the machine, or depend on how quickly a node responds. Each of their tests runs alone.
-const ALONE: &[&str] = &[
-    "bench",
-    "deferred_signatures",
-    "failover",
-    "frozen_node",
-    "hostile",
-    "overload",
-    "sick_nodes",
-    "warm_start",
-];
 
 static MACHINE: RwLock<()> = RwLock::new(());
 
@@ -41,9 +30,7 @@ impl Turn {
     fn begin() -> Self {
         match thread::current().name().and_then(|name| name.split_once("::")) {
             None => Self::Inherited,
-            Some((module, _)) if ALONE.contains(&module) => {
-                Self::Exclusive(MACHINE.write().unwrap_or_else(PoisonError::into_inner))
-            }
+            Some(("alone", _)) => Self::Exclusive(MACHINE.write().unwrap_or_else(PoisonError::into_inner)),
             Some(_) => Self::Shared(MACHINE.read().unwrap_or_else(PoisonError::into_inner)),
         }
     }
@@ -83,18 +70,11 @@ mod tests {
         begun.wait();
         let has_run = Arc::new(AtomicBool::new(false));
         let of_other = Arc::clone(&has_run);
-        let other = test("overload::a", move || of_other.store(true, Ordering::SeqCst));
+        let other = test("alone::overload::a", move || of_other.store(true, Ordering::SeqCst));
         test("outside_of_modules", || ()).join().unwrap();
         thread::sleep(Duration::from_millis(50));
         assert!(!has_run.load(Ordering::SeqCst), "a test that must run alone did not wait");
         end.wait();
         pair.into_iter().chain([other]).for_each(|test| test.join().unwrap());
-    }
-
-    #[test]
-    fn the_modules_that_run_alone_exist() {
-        for module in ALONE {
-            assert!(include_str!("../tests/main.rs").contains(&format!("mod {module};")), "{module}");
-        }
     }
 }

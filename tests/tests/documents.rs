@@ -132,7 +132,7 @@ const RUN_ELSEWHERE: &[(&str, &str)] = &[
     ("docs/sql.md", "tests/tests/sql.rs"),
     ("docs/notarizing.md", "tests/tests/notarizing.rs"),
     ("docs/operations/runbook/", "tests/tests/runbook.rs"),
-    ("docs/performance.md", "tests/tests/bench.rs"),
+    ("docs/performance.md", "tests/tests/alone/bench.rs"),
     ("docs/reliability.md", "jepsen/tests/integration/short.rs"),
     ("docs/tutorial.md", "tests/tests/tutorial.rs"),
     ("docs/verdicts.md", "tests/tests/verdicts.rs"),

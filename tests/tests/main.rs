@@ -1,7 +1,9 @@
 //! The tests of whole clusters and of the repository. They are one program, because each program would link all of Quorate.
 //!
 //! `tools/dev-cargo test --workspace --test cluster membership::` runs the tests of one module. Tests run in parallel, except
-//! for the modules that `tests/src/turn.rs` lists.
+//! for those in the module `alone`.
+
+mod alone;
 
 // What clients may rely on.
 mod bad_requests;
@@ -33,20 +35,13 @@ mod trail_name;
 
 // Nodes that fail.
 mod catch_up;
-mod deferred_signatures;
 mod disk_full;
-mod failover;
-mod frozen_node;
 mod fsync_error;
-mod hostile;
 mod message_limit;
 mod missing_data;
 mod modes;
-mod overload;
 mod power_cut;
-mod sick_nodes;
 mod signer;
-mod warm_start;
 
 // What operators do.
 mod access;
@@ -55,7 +50,6 @@ mod artifacts;
 mod backup;
 mod bad_input;
 mod bad_start;
-mod bench;
 mod contexts;
 mod continuous_backup;
 mod credentials;
