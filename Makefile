@@ -59,7 +59,7 @@ build-examples: build
 # A debug build, which is ready sooner. The example selects the features of the tests, so that `make test` reuses this build.
 ## Run a tour on three local nodes, in which a lying leader is caught
 demo: setup
-	@echo 'Building debug binaries of quorate and of a node that lies. On two cores, the first build takes 6 to 12 minutes.'
+	@echo 'Building debug binaries of quorate and of a node that lies. On two cores, the first build takes about 9 minutes.'
 	@[ -n "$$(tools/prebuilt-rocksdb)" ] || echo 'RocksDB is compiled too, which adds 4 to 8 minutes. With micromamba, it is downloaded instead.'
 	tools/dev-cargo build --locked --workspace --bin quorate --bin quorate-liar --example notarize
 	tools/demo $(DEBUG)/quorate $(DEBUG)/quorate-liar
