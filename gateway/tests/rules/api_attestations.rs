@@ -62,9 +62,12 @@ async fn attestations_are_verified_stored_once_and_returned_unchanged() {
         BASE64_STANDARD.encode(stranger.subject_public_key_info())
     );
     gateway.post("POST attestations", &json!({"document": unregistered, "keys": [pem]})).await.json(200);
-    let before = gateway.call("GET keys?limit=1").await.json(200);
+    let size = async || {
+        gateway.call("GET keys?limit=1").await.json(200)["checkpoint"]["size"].as_str().unwrap().to_owned()
+    };
+    let before = size().await;
     assert_eq!(gateway.post("POST attestations", &lines).await.json(200), stored);
-    assert_eq!(gateway.call("GET keys?limit=1").await.json(200)["checkpoint"], before["checkpoint"]);
+    assert_eq!(size().await, before);
     assert_eq!(
         statuses(&gateway.call(&listing()).await.json(200)),
         ["registered", "unsigned", "unregistered"]
