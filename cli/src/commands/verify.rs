@@ -3,18 +3,16 @@
 use std::ffi::OsString;
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use quorate_base::time::clock;
 use quorate_client::files::read_receipt;
 use quorate_client::{
-    CertifiedCheckpoint, Checkpoint as OldCheckpoint, EventStream, Hash, Micros, Receipt, ReceiptRefusal,
-    Signers, VerifiedReceipt,
+    Checkpoint as OldCheckpoint, EventStream, Hash, Micros, Receipt, ReceiptRefusal, Signers, VerifiedReceipt,
 };
 use quorate_context::membership::Found;
 use quorate_context::policy_files;
 use quorate_core::name::Origin;
-use quorate_core::policy::MAX_CLOCK_SKEW_S;
+use quorate_core::policy::Stale;
 use quorate_notary::authorship::{is_declared_unsigned, not_signed_by, signer_of};
 use quorate_notary::{Record, Status, Verdict};
 use quorate_range::{PROVE_ROTATION, Scope, Summary, VerifyError};
@@ -365,28 +363,23 @@ fn check_requirements(
         }
     }
     // The variable limits the age of verdicts, and only an artifact gets one.
-    let limit = global.max_age.filter(|_| is_for_artifact || global.has_flag("max-age"));
-    match limit.and_then(|limit| staleness(signers, certified, limit)) {
-        None => Ok(()),
-        Some(problem) => Err(CliError::unverified(
+    let Some(limit) = global.max_age.filter(|_| is_for_artifact || global.has_flag("max-age")) else {
+        return Ok(());
+    };
+    signers.check_age(certified, clock::now().as_secs(), limit.as_secs()).map_err(|stale| {
+        let problem = match stale {
+            Stale::Undated => {
+                "no quorum of known cosigners dates it, or their times are in the future".to_owned()
+            }
+            Stale::TooOld { signed, age_secs, .. } => {
+                format!("it was cosigned at {}, {age_secs} s ago", rfc3339_secs(signed))
+            }
+        };
+        CliError::unverified(
             format!("{receipt} is genuine, but does not meet --max-age (or QUORATE_MAX_AGE): {problem}"),
             "ask for a newer receipt, or ask the ledger with `quorate authenticate`",
-        )),
-    }
-}
-
-/// Why a checkpoint is not proven to be as recent as this. The allowances for clocks are those of an online verdict.
-fn staleness(signers: &Signers, certified: &CertifiedCheckpoint, limit: Duration) -> Option<String> {
-    let now = clock::now().as_secs();
-    let latest = now.saturating_add(limit.as_secs().max(MAX_CLOCK_SKEW_S));
-    let policy = signers.policy_for_all(std::slice::from_ref(certified.note()));
-    let Some(signed) = policy.and_then(|policy| policy.quorum_time_until(certified, latest)) else {
-        return Some("no quorum of known cosigners dates it, or their times are in the future".to_owned());
-    };
-    let age = now.saturating_sub(signed);
-    // Cosignatures carry whole seconds.
-    (age > limit.as_secs().saturating_add(1))
-        .then(|| format!("it was cosigned at {}, {age} s ago", rfc3339_secs(signed)))
+        )
+    })
 }
 
 #[derive(Debug, clap::Args)]

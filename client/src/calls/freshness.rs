@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use quorate_base::time::clock;
-use quorate_core::policy::{CertifiedCheckpoint, MAX_CLOCK_SKEW_S, Policy};
+use quorate_core::policy::{CertifiedCheckpoint, Policy, Stale};
 
 use crate::error::{Distrust, Error};
 use crate::ledger::Ledger;
@@ -118,15 +118,8 @@ pub(super) fn check_fresh(
     if certified.kth_newest_time().is_none() {
         return Ok(());
     }
-    let now = clock::now().as_secs();
-    // A longer limit is how users allow for a wrong clock, which may be wrong in either direction.
-    let latest = now.saturating_add(bound.as_secs().max(MAX_CLOCK_SKEW_S));
-    let signed = policy.quorum_time_until(certified, latest).ok_or(Distrust::FUTURE_DATED)?;
-    // Cosignatures carry whole seconds: one made within this second may look a second old.
-    let age_secs = now.saturating_sub(signed);
-    let allowed_secs = bound.as_secs().saturating_add(1);
-    match age_secs > allowed_secs {
-        true => Err(Distrust::NotFresh { age_secs, allowed_secs }),
-        false => Ok(()),
-    }
+    policy.check_age(certified, clock::now().as_secs(), bound.as_secs()).map_err(|stale| match stale {
+        Stale::Undated => Distrust::FUTURE_DATED,
+        Stale::TooOld { age_secs, allowed_secs, .. } => Distrust::NotFresh { age_secs, allowed_secs },
+    })
 }

@@ -12,7 +12,7 @@ use quorate_core::answer::Bundle;
 use quorate_core::key::VerifierKey;
 use quorate_core::name::{ClusterOrigin, NameError, Origin};
 use quorate_core::note::SignedNote;
-use quorate_core::policy::{CertifiedCheckpoint, Policy, PolicyError, PolicyFileError};
+use quorate_core::policy::{CertifiedCheckpoint, Policy, PolicyError, PolicyFileError, Stale};
 use quorate_core::position::Epoch;
 use quorate_core::receipt::{Receipt, ReceiptError, VerifiedReceipt};
 use quorate_core::system::epochs::{EpochChain, EpochError, EpochLink};
@@ -158,6 +158,12 @@ impl Signers {
         let unknown = self.unknown(receipt.note()).ok_or(ReceiptError::Policy(error))?;
         receipt.verify(&self.logs_only)?;
         Err(unknown.into())
+    }
+
+    /// Applies [`Policy::check_age`] with the cosigner set that certifies a checkpoint. One that is accepted only through an
+    /// anchor is undated.
+    pub fn check_age(&self, certified: &CertifiedCheckpoint, now: u64, limit_secs: u64) -> Result<(), Stale> {
+        self.policy_for(certified.note()).or(Err(Stale::Undated))?.check_age(certified, now, limit_secs)
     }
 
     /// The unknown nodes that cosigned a note, if it lacks nothing but a quorum.

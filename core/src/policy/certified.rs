@@ -13,6 +13,22 @@ use crate::note::{NoteError, OpenedNote, SignedNote, Signer};
 /// for certification, but not for freshness or expiry.
 pub const MAX_CLOCK_SKEW_S: u64 = 300;
 
+/// Why a certified checkpoint is not proven to be recent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stale {
+    /// No quorum dates it: the policy requires no cosignature, or too many of them are in the future.
+    Undated,
+    /// A quorum dates it, but too long ago.
+    TooOld {
+        /// The time of the quorum, in seconds since the Unix epoch.
+        signed: u64,
+        /// The seconds since then.
+        age_secs: u64,
+        /// The greatest age that would have been accepted.
+        allowed_secs: u64,
+    },
+}
+
 /// A checkpoint that is signed by its log and cosigned by a quorum of the policy it was opened with.
 ///
 /// ```compile_fail,E0451
@@ -156,6 +172,21 @@ impl Policy {
         };
         let others: Vec<_> = self.other_witnesses.iter().map(time_of).collect();
         self.quorum_time(&certified.opened, &others, latest).ok().flatten()
+    }
+
+    /// Checks that a quorum has cosigned a checkpoint at most `limit_secs` before `now`, which is the verifier's clock in seconds since
+    /// the Unix epoch. Future-dated cosignatures do not count.
+    pub fn check_age(&self, certified: &CertifiedCheckpoint, now: u64, limit_secs: u64) -> Result<(), Stale> {
+        // A longer limit is how users allow for a wrong clock, which may be wrong in either direction.
+        let latest = now.saturating_add(limit_secs.max(MAX_CLOCK_SKEW_S));
+        let signed = self.quorum_time_until(certified, latest).ok_or(Stale::Undated)?;
+        let age_secs = now.saturating_sub(signed);
+        // Cosignatures carry whole seconds: one made within this second may look a second old.
+        let allowed_secs = limit_secs.saturating_add(1);
+        if age_secs > allowed_secs {
+            return Err(Stale::TooOld { signed, age_secs, allowed_secs });
+        }
+        Ok(())
     }
 
     /// Returns a copy of a checkpoint in which future-dated cosignatures cannot make values expire, or `None` if it needs no

@@ -20,7 +20,7 @@
 //! Keys of unknown signature types are read and never count.
 //!
 //! A policy that cannot be met by any signatures does not parse. A weak one does: [`Policy::promise`] says what it is worth.
-//! Nothing here looks at a clock: the caller compares [`Policy::quorum_time_until`] with its own.
+//! Nothing here looks at a clock: the caller passes its own to [`Policy::check_age`].
 
 mod certified;
 mod error;
@@ -31,7 +31,7 @@ mod rules;
 #[cfg(test)]
 mod tests;
 
-pub use certified::{CertifiedCheckpoint, MAX_CLOCK_SKEW_S};
+pub use certified::{CertifiedCheckpoint, MAX_CLOCK_SKEW_S, Stale};
 pub use error::{PolicyError, PolicyFileError, PolicyProblem};
 pub use quorum::Promise;
 pub use replace::ReplaceError;
