@@ -9,21 +9,17 @@
 //! client_only   the error for commands that need the feature `server`
 //! commands      one module per command: its arguments, what it does, what it prints
 //! args          options that several commands take, the global ones among them
-//! context       named settings, and where the files of a user are
-//! session       a connected client, set up from all these
-//! renewal       keeps a login with a token alive
-//! identity      who the client says it is: API keys and certificates
+//! session       a connected client, set up from those options and the context
+//! offline       a client that reads one archived ledger without a cluster
+//! attached      the signatures and attestations of an image in a registry
+//! copy          what the commands that use a verified copy have in common
 //! evidence      signed contradictions, kept in files
 //! gate          the decisions of gate policies, as output and exit codes
-//! artifact      files, commits, images and SBOMs to be hashed, and the records about them
-//! policy_files  trust policies of several ledgers as one
-//! files         reading and writing files
+//! membership    the options and messages for the membership file
 //! output        the two streams, tables, documents for programs
 //! error         errors, exit codes, and what to try next
-//! clock         the one place that looks at a clock
 //! confirm       confirmation of what cannot be undone
 //! process       threads, signals, random numbers
-//! termination   SIGTERM and SIGINT for process 1, and cleaning up before they end a command
 //! verbose       the diagnostics of --verbose
 //! ```
 

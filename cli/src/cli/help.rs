@@ -105,15 +105,13 @@ fn subcommand(command: Command, globals: &[Arg], path: &str) -> Command {
     let text = reflow(&details(&command));
     let descriptions = command.get_arguments().filter_map(Arg::get_help).chain(command.get_about());
     let all_text = descriptions.fold(text.clone(), |all, description| format!("{all} {description}"));
-    let mentions = |name: &str| {
-        let mut words = all_text.split(|it: char| !it.is_ascii_alphanumeric() && it != '-');
-        words.any(|word| word.strip_prefix("--") == Some(name))
-    };
+    let words = all_text.split(|it: char| !it.is_ascii_alphanumeric() && it != '-');
+    let mentioned: Vec<&str> = words.filter_map(|word| word.strip_prefix("--")).collect();
     let formats = OutputFormat::supported_by(path);
     let copies = globals.iter().map(|option| match option.get_long().unwrap_or_default() {
         "output" => option.clone().value_parser(PossibleValuesParser::new(&formats)),
         name if !scope::is_used_below(path, name) => option.clone().hide(true),
-        name if SHOWN_ONCE.contains(&name) => option.clone().hide(!mentions(name)),
+        name if SHOWN_ONCE.contains(&name) => option.clone().hide(!mentioned.contains(&name)),
         _ => option.clone(),
     });
     command
