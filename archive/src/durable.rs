@@ -284,11 +284,6 @@ mod tests {
             }
         }
     }
-}
-
-#[cfg(test)]
-mod new_directory_tests {
-    use super::*;
 
     #[test]
     fn an_abandoned_directory_is_removed_and_never_finished() {

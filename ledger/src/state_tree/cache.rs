@@ -474,11 +474,6 @@ mod tests {
         assert_eq!(shelf.get(0).unwrap().first_key(), [b'k'; 100]);
         assert!(matches!(in_use.contents, Contents::Leaves(bucket) if bucket.find(&[b'k'; 100]).is_some()));
     }
-}
-
-#[cfg(test)]
-mod budget_tests {
-    use super::*;
 
     #[test]
     fn the_limit_follows_the_buckets_of_all_trees() {

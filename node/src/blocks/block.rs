@@ -259,18 +259,6 @@ mod tests {
         assert!(block.verify(Some(&keys), Some(sealed.link())).is_err());
         assert!(matches!(block.verify(None, None), Err(CarriedBlockError::Stranger { .. })));
     }
-}
-
-#[cfg(test)]
-mod decoded_tests {
-    use quorate_core::{
-        block::BlockKey,
-        name::ClusterId,
-        position::{NodeId, Term},
-    };
-
-    use super::*;
-    use crate::blocks::seal;
 
     fn sealed(time: u64) -> (Bytes, DecodedBlock) {
         let cluster = ClusterId::new([3; 16]);

@@ -441,11 +441,6 @@ mod tests {
             container(&Environment::read(variables.into()).unwrap()).unwrap_err().contains("must use TLS")
         );
     }
-}
-
-#[cfg(test)]
-mod temporary_tests {
-    use super::*;
 
     #[tokio::test]
     async fn credentials_are_replaced_before_they_expire_and_outlast_a_failing_source() {
