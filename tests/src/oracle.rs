@@ -71,15 +71,15 @@ pub fn commits(leaves: &[Vec<u8>]) -> Vec<(usize, CommitLeaf)> {
     leaves.iter().enumerate().filter_map(commit).collect()
 }
 
-/// The newest write of every key: log index and encoded operation.
+/// The leaf of the newest write of every key, under the key's bits.
 #[derive(Debug, Default)]
-pub struct State(BTreeMap<Vec<u8>, Hash>);
+pub struct State(BTreeMap<Vec<bool>, Hash>);
 
 impl State {
     /// The write at log index `index` with this encoded operation, whose key starts at byte 63.
     pub fn write(&mut self, index: u64, operation: &[u8]) {
         let leaf = sha256(&[&[2], &index.to_be_bytes(), leaf_hash(operation).as_bytes()]);
-        self.0.insert(operation[63..].to_vec(), leaf);
+        self.0.insert(bits(&operation[63..]), leaf);
     }
 
     /// How many keys there are.
@@ -94,8 +94,8 @@ impl State {
 
     /// The state root (docs/formats.md, section 2), by the recursive definition.
     pub fn root(&self) -> Hash {
-        let leaves: Vec<(Vec<bool>, Hash)> = self.0.iter().map(|(key, leaf)| (bits(key), *leaf)).collect();
-        if leaves.is_empty() { Hash::ZERO } else { state_root(&leaves) }
+        let leaves: Vec<(&[bool], Hash)> = self.0.iter().map(|(bits, leaf)| (&bits[..], *leaf)).collect();
+        if leaves.is_empty() { Hash::ZERO } else { state_root(&leaves, 0) }
     }
 }
 
@@ -110,13 +110,14 @@ fn bits(key: &[u8]) -> Vec<bool> {
     bits
 }
 
-fn state_root(leaves: &[(Vec<bool>, Hash)]) -> Hash {
+/// The root over sorted leaves whose first `shared` bits are equal.
+fn state_root(leaves: &[(&[bool], Hash)], shared: usize) -> Hash {
     let [first, .., last] = leaves else {
         return leaves[0].1;
     };
-    let depth = first.0.iter().zip(&last.0).position(|(a, b)| a != b).unwrap_or(first.0.len());
+    let depth = (shared..first.0.len()).find(|bit| first.0[*bit] != last.0[*bit]).unwrap_or(first.0.len());
     let split = leaves.partition_point(|(bits, _)| !bits[depth]);
-    let (left, right) = (state_root(&leaves[..split]), state_root(&leaves[split..]));
+    let (left, right) = (state_root(&leaves[..split], depth), state_root(&leaves[split..], depth));
     let depth = u16::try_from(depth).unwrap_or(u16::MAX).to_be_bytes();
     sha256(&[&[3], &depth, left.as_bytes(), right.as_bytes()])
 }

@@ -6,8 +6,7 @@ use quorate_liar::MARKER;
 use quorate_tests::{cluster::binary, house::root};
 
 fn has_marker(program: &std::path::Path) -> bool {
-    let bytes = fs::read(program).unwrap();
-    bytes.windows(MARKER.len()).any(|window| window == MARKER.as_bytes())
+    String::from_utf8_lossy(&fs::read(program).unwrap()).contains(MARKER)
 }
 
 #[test]
