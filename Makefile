@@ -23,7 +23,7 @@ help:
 
 # Building
 
-.PHONY: setup setup-tests page build build-all build-console build-tools build-examples demo gate-demo generate clean
+.PHONY: setup setup-tests page build build-all build-debug-examples build-console build-tools build-examples demo gate-demo generate clean
 setup:
 	@tools/setup
 	@tools/prebuilt-rocksdb --install >/dev/null
@@ -41,9 +41,12 @@ page: setup
 build: page
 	cargo build --locked --release
 
-# Everything that `make test` runs. Benchmarks are only linted.
+# Everything that `make test` runs. Benchmarks and the other examples are only linted.
 build-all: setup
-	tools/dev-cargo build --locked --workspace --bins --tests --examples
+	tools/dev-cargo build --locked --workspace --bins --tests --example simulate --example notarize
+
+build-debug-examples: build-all
+	tools/dev-cargo build --locked --workspace --examples
 
 # Adds the console's page to the debug binary.
 build-console: page
@@ -135,25 +138,31 @@ rules: setup
 
 # Runs a target at the lowest priority, and prints its output only if it fails. The pause lets the tests take cargo's lock first.
 background-%:
-	@sleep 3; output="$$(nice -n 19 $(MAKE) -j1 --assume-old=build-all $* 2>&1)" || { echo "$$output" >&2; exit 1; }
+	@sleep 5; output="$$(nice -n 19 $(MAKE) -j1 --assume-old=build-all $* 2>&1)" || { echo "$$output" >&2; exit 1; }
 
 # make test
 
-.PHONY: test test-stages alone cpu-bound cluster-tests crate-tests gateway-basic lint-client doc-test simulation-short version-check
+.PHONY: test test-stages alone quick-checks unit-build lints cluster-tests crate-tests lint-client doc-test simulation-short version-check
 ## Run those checks, and test the cluster and the applications end to end
 test:
 	@tools/list-skipped $(MAKE) test-stages
 
-# Both stages keep all CPUs busy. The tests that depend on timing share them only with checks of the lowest priority. The others
-# often wait for timers or the disk, and cargo runs one test program at a time, so two programs run at once.
-test-stages: setup-tests fmt build-all
-	@$(MAKE) -j --assume-old=build-all alone background-cpu-bound
-	@$(MAKE) -j --keep-going --assume-old=build-all cluster-tests crate-tests
+# The tests that depend on timing share the CPUs only with checks of the lowest priority. The others often wait for timers or the
+# disk, and cargo runs one test program at a time, so two programs run at once, and the lints use the CPU time that they leave.
+test-stages: setup-tests build-all
+	@$(MAKE) -j --assume-old=build-all alone background-quick-checks
+	@$(MAKE) -j --keep-going --assume-old=build-all cluster-tests crate-tests background-lints
 
 alone: build-all
 	$(TEST) --no-fail-fast --test cluster -- --test-threads 1 alone::
 
-cpu-bound: lint lint-client doc-test simulation-short version-check
+quick-checks: fmt doc-test unit-build simulation-short version-check
+
+# `--lib` also builds the libraries that have no tests. Done now, the next stage holds cargo's lock only for a moment.
+unit-build: build-all
+	$(TEST) --lib --bins --no-run
+
+lints: lint lint-client
 
 # The modules of the cluster tests that test other languages and tools rather than Quorate's features.
 INTEROP_MODULES := compare:: conformance:: programs::
@@ -162,12 +171,12 @@ THREADS = --test-threads $$(($$(nproc) + 1))
 cluster-tests: build-all
 	$(TEST) --no-fail-fast --test 'c*' -- $(THREADS) $(addprefix --skip ,alone:: $(INTEROP_MODULES))
 
-# Its output is held back, so that it does not mix with that of the cluster tests.
-crate-tests: gateway-basic
-	@output="$$($(TEST) --no-fail-fast --lib --bins --test '[!c]*' -- $(THREADS) 2>&1)"; status=$$?; echo "$$output"; exit $$status
-
-gateway-basic: build-all
-	tests/scenarios/run $(DEBUG)/quorate --basic
+# The output is held back, so that it does not mix with that of the cluster tests. Cargo goes first, before the lints take its lock.
+crate-tests: build-all
+	@status=0; \
+	crates="$$($(TEST) --no-fail-fast --lib --bins --test '[!c]*' -- $(THREADS) 2>&1)" || status=$$?; \
+	gateway="$$(tests/scenarios/run $(DEBUG)/quorate --basic 2>&1)" || status=$$?; \
+	printf '%s\n' "$$crates" "$$gateway"; exit $$status
 
 # With the options of `lint`, so that no dependency is checked again.
 lint-client: setup

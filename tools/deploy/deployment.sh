@@ -54,7 +54,7 @@ deployment_company() {
   ) >"$work/company.log" 2>&1 || { cat "$work/company.log"; fail "the company's services cannot be set up"; }
   read -r -t 60 bucket id secret < <(cd "$company" &&
     ip netns exec "$ns-sso" node company.js tls.crt tls.key "$cache/../debug/examples/object_store" 2>>"$work/company.log") ||
-    { cat "$work/company.log"; fail "the company's services do not start; \`make build-all\` builds the object store"; }
+    { cat "$work/company.log"; fail "the company's services do not start; \`make build-debug-examples\` builds the object store"; }
   sed -i "s|//ledger-backups/|//$bucket/|; s/=KEY_ID$/=$id/; s/=SECRET$/=$secret/" "$work"/blocks/*.file.quorate-backup
 }
 
