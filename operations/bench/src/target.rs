@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::LocalBoxFuture;
 use quorate_base::time::clock::Stopwatch;
 use quorate_client::{Client, Ledger, Status};
 
@@ -69,7 +70,20 @@ impl<'a> Target<'a> {
     ///
     /// # Errors
     /// If the configuration is invalid, or the load generator itself fails.
-    pub async fn run(&self, config: &Config, progress: impl FnMut(Progress)) -> Result<Report, Error> {
+    pub async fn run(&self, config: &Config, mut progress: impl FnMut(Progress)) -> Result<Report, Error> {
+        self.compiled_here(config, &mut progress).await
+    }
+
+    /// What is generic or `async` is compiled with its caller's settings, and the command line is optimised for size.
+    fn compiled_here<'b>(
+        &'b self,
+        config: &'b Config,
+        progress: &'b mut dyn FnMut(Progress),
+    ) -> LocalBoxFuture<'b, Result<Report, Error>> {
+        Box::pin(self.measure(config, progress))
+    }
+
+    async fn measure(&self, config: &Config, progress: &mut dyn FnMut(Progress)) -> Result<Report, Error> {
         let window = Window { from: config.warm_up, to: config.warm_up.saturating_add(config.duration) };
         let recorder = Arc::new(Recorder::new(window));
         let workload = Workload::new(config)?;
