@@ -310,6 +310,44 @@ paths:
                   artifacts: {type: array, items: {$ref: "#/components/schemas/Decision"}}
                   checkpoints: {type: array, items: {$ref: "#/components/schemas/Checkpoint"}}
         default: {$ref: "#/components/responses/Problem"}
+  /ledgers/{ledger}/explain:
+    post:
+      operationId: explain
+      summary: Explain why up to 20 artifacts are allowed or refused
+      description: The result is the document `explanation` of `quorate explain`, whose nested objects docs/documents.md describes.
+      parameters:
+        - $ref: "#/components/parameters/ledger"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            example: {artifacts: [{id: "pkg:pypi/demo@1.0"}]}
+            schema:
+              type: object
+              additionalProperties: false
+              required: [artifacts]
+              properties:
+                artifacts: {$ref: "#/components/schemas/Artifacts"}
+                policy:
+                  description: As for the operation gate. Without it, the default policy applies.
+                  type: string
+                  minLength: 1
+                  nullable: true
+      responses:
+        "200":
+          description: The artifacts were explained, whether or not they are allowed.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [ledger, allowed, artifacts, checkpoint]
+                properties:
+                  ledger: {type: string}
+                  gate: {type: string, nullable: true, description: Always null here.}
+                  allowed: {type: boolean}
+                  artifacts: {type: array, items: {$ref: "#/components/schemas/Explained"}}
+                  checkpoint: {$ref: "#/components/schemas/Checkpoint"}
+        default: {$ref: "#/components/responses/Problem"}
   /ledgers/{ledger}/signatures/{query}:
     get:
       operationId: searchSignatures
@@ -741,6 +779,20 @@ components:
         allowed: {type: boolean, description: Always true in report mode.}
         mode: {type: string, enum: [enforce, report]}
         reused: {type: boolean, description: Always false here.}
+        refusals: {$ref: "#/components/schemas/Refusals"}
+    Explained:
+      type: object
+      required: [name, sha256, status, allowed, identities, approvals, documents, withdrawals, refusals]
+      properties:
+        name: {type: string}
+        sha256: {type: string}
+        status: {type: string}
+        allowed: {type: boolean}
+        identities: {type: array, items: {type: string}}
+        approvals: {type: array, items: {type: object}, description: 'The transactions of its trusted records, newest first.'}
+        documents: {type: array, items: {type: object}, description: Its SBOMs and attestations.}
+        withdrawals: {type: array, items: {type: object}, description: 'Who withdrew it or a component, why, and how to lift that.'}
+        advisories: {type: array, items: {type: object}, description: 'The advisories that cover it or a component, with any exception.'}
         refusals: {$ref: "#/components/schemas/Refusals"}
     Refusals:
       description: The rules that the artifact breaks, the most severe first.

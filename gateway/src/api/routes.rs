@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::handler::Handler as _;
 use axum::{Extension, Router};
+use tokio::sync::Semaphore;
 
 use super::callers::Callers;
 use super::input::{Conditional, parameters};
@@ -26,6 +27,7 @@ pub(crate) fn routes(callers: Arc<Callers>, body_bytes: usize) -> Router {
     let signatures = artifacts::signatures.layer(parameters(&["limit", "cursor"]));
     let store_attestations = attestations::store.layer(parameters(&["log"]));
     let read_attestations = attestations::read.layer(parameters(&["log"]));
+    let explain = gate::explain.layer(Extension(Arc::new(Semaphore::new(gate::CONCURRENT_EXPLANATIONS))));
     let key = allow("GET, HEAD, PUT, DELETE").get(get).put(writes::put).delete(writes::delete);
     Router::new()
         .route("/v1/openapi.yaml", unknown.always().get(|| async { response("application/yaml", OPENAPI) }))
@@ -40,6 +42,7 @@ pub(crate) fn routes(callers: Arc<Callers>, body_bytes: usize) -> Router {
         .route("/v1/ledgers/{ledger}/untrust", allow("POST").post(artifacts::untrust))
         .route("/v1/ledgers/{ledger}/authenticate", allow("POST").post(artifacts::authenticate))
         .route("/v1/ledgers/{ledger}/gate", allow("POST").post(gate::check))
+        .route("/v1/ledgers/{ledger}/explain", allow("POST").post(explain))
         .prefix("/v1/ledgers/{ledger}/signatures/", allow("GET, HEAD").get(signatures))
         .route("/v1/ledgers/{ledger}/attestations", allow("POST").post(store_attestations))
         .prefix("/v1/ledgers/{ledger}/attestations/", allow("GET, HEAD").get(read_attestations))

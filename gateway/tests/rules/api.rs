@@ -199,6 +199,35 @@ async fn a_gate_policy_is_evaluated() {
 }
 
 #[tokio::test]
+async fn a_refusal_is_explained_under_the_default_policy_or_the_given_one() {
+    let gateway = Server::start(MemoryCluster::new().builder_as("ci"), config()).await;
+    gateway.post("POST notarize", &json!({"artifacts": named("app")})).await.json(200);
+    let explain = async |policy: Value| {
+        gateway.post("POST explain", &json!({"artifacts": named("app"), "policy": policy})).await.json(200)
+    };
+    let allowed = explain(Value::Null).await;
+    assert_eq!(
+        (&allowed["allowed"], &allowed["artifacts"][0]["approvals"][0]["author"]),
+        (&json!(true), &json!("ci"))
+    );
+    assert_eq!(
+        explain(json!("approvals.authors = ['qa']")).await["artifacts"][0]["refusals"][0]["rule"],
+        "approvals"
+    );
+
+    gateway.post("POST untrust", &json!({"artifacts": named("app"), "reason": "backdoor"})).await.json(200);
+    let refused = explain(Value::Null).await;
+    let withdrawal = &refused["artifacts"][0]["withdrawals"][0];
+    assert_eq!(refused["allowed"], false);
+    assert_eq!([&withdrawal["reason"], &withdrawal["recorded"]["author"]], ["backdoor", "ci"]);
+
+    let many = json!({"artifacts": vec![named("app")[0].clone(); 21]});
+    gateway.post("POST explain", &many).await.assert_problem(400, "invalid_argument", "1 to 20;");
+    let empty = json!({"artifacts": named("app"), "policy": ""});
+    gateway.post("POST explain", &empty).await.assert_problem(400, "invalid_argument", "is empty");
+}
+
+#[tokio::test]
 async fn a_gate_refuses_invalid_and_oversized_requests() {
     let gateway = Server::api(&MemoryCluster::new()).await;
     for (policy, words) in
