@@ -17,11 +17,14 @@ fn the_commands_of_the_page_work() {
     let commands = lines.iter().filter(|(kind, _)| *kind == "sh").filter_map(|(_, line)| parse(line));
     let printed: String = commands.map(|line| run(&shell, line.code, &line.command).stdout).collect();
     // The other lines have times, sizes or commands that need Kubernetes.
-    let shown = lines
-        .iter()
-        .filter(|(kind, line)| *kind == "text" && (line.starts_with("base.") || line.contains("this stops")));
+    let shown = lines.iter().filter(|(kind, line)| {
+        *kind == "text"
+            && ["base.", "in the ledger", "not imported", "this import"].iter().any(|it| line.starts_with(it))
+    });
     for expected in shown.map(|(_, line)| *line).chain([
         "this would stop 1 artifact",
+        "this import would stop 1 artifact",
+        "stops   MAL-0000-417  malware   site.tar",
         "checkout@3.1 > pkg:maven/org.example/tracelog@2.14.1",
         "pkg:npm/example-carousel@4.0.0 > pkg:npm/example-widget-417@1.0.3",
         "DEMO-1 (exempt until ",
@@ -31,7 +34,17 @@ fn the_commands_of_the_page_work() {
     ]) {
         assert!(printed.contains(expected), "{expected} is not in {printed}");
     }
-    run(&shell, 4, "quorate impact DEMO-3");
+    let vex = run(&shell, 0, "cat vex.json").document();
+    assert_eq!([&vex["author"], &vex["statements"][0]["status"]], ["Example Ltd", "not_affected"]);
+    run(&shell, 4, "quorate impact pkg:npm/example-carousel --vex none.json");
+    run(&shell, 0, "test ! -e none.json");
+    let dry_run = "quorate advisory import vulnerability.json --id DEMO-4 --dry-run -o json";
+    let previewed = run(&shell, 0, dry_run).document()["preview"]["matches"][0].take();
+    assert_eq!(
+        [&previewed["name"], &previewed["effect"], &previewed["severity"]],
+        ["shop.tar", "stops", "high"]
+    );
+    run(&shell, 4, "quorate impact DEMO-4");
     let range = "'pkg:maven/org.example/tracelog@<3'";
     assert!(run(&shell, 0, &format!("quorate where-used {range}")).stdout.contains("shop.tar"));
     assert!(run(&shell, 0, "quorate impact --name tracelog").stdout.contains("shop.tar"));

@@ -38,6 +38,9 @@ quorate impact --database impact.sqlite
 quorate where-used left --database where-used.sqlite
 quorate untrust pkg:npm/left@1.0.0 --dry-run --database untrust.sqlite
 quorate unsupport pkg:npm/left@1.0.0 --dry-run --database unsupport.sqlite
+quorate advisory import - --dry-run --vulnerabilities --database preview.sqlite <<<'[]' && test -f preview.sqlite
+quorate untrust 'pkg:npm/left@*' --advisory DEMO-1
+quorate impact --vex vex.json
 quorate checkpoint --out checkpoint
 quorate policy export --out exported.policy
 quorate access grant anonymous --role reader --ledger default
@@ -114,8 +117,8 @@ fn only_the_files_that_are_meant_to_be_published_can_be_read_by_other_users() {
 
 #[test]
 fn every_command_with_an_option_for_its_output_is_run_above() {
-    const OPTIONS: [&str; 8] =
-        ["out", "receipt", "receipt-dir", "save-sbom", "chart", "database", "dir", "recovery-dir"];
+    const OPTIONS: [&str; 9] =
+        ["out", "receipt", "receipt-dir", "save-sbom", "vex", "chart", "database", "dir", "recovery-dir"];
     const ONLY_READ: [&str; 3] = ["quorate verify", "quorate ledger verify", "quorate import immudb"];
     let reference = std::fs::read_to_string(root().join("docs/reference/cli.md")).unwrap();
     let mut command = "";

@@ -5,13 +5,13 @@ mod import;
 use std::ffi::OsString;
 use std::time::Duration;
 
-use clap::builder::NonEmptyStringValueParser;
+use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Subcommand};
 use quorate_base::time::clock;
 use quorate_client::Micros;
 use quorate_notary::report::{Exception, Range};
-use quorate_notary::rule::StatedRange;
-use quorate_notary::{AdvisoryError, Artifact, Error, Kind, Package};
+use quorate_notary::rule::{Justification, StatedRange};
+use quorate_notary::{AdvisoryError, Artifact, Error, Grounds, Kind, Package};
 use serde::Serialize;
 
 use crate::args::{Global, hash_named, parse_duration, parse_nonzero_duration, parse_until};
@@ -220,9 +220,15 @@ fn range_table(ranges: &[Range]) -> String {
 
 fn exception_table(exceptions: &[Exception]) -> String {
     let mut table = Table::new(["ADVISORY", "EXEMPT ARTIFACT", "UNTIL", "REASON"]);
-    exceptions
-        .iter()
-        .for_each(|it| table.row([&it.advisory, &format!("hash:{}", it.sha256), &it.expires_at, &it.reason]));
+    for it in exceptions {
+        let justification = it.justification.map(|it| format!(" ({})", it.word())).unwrap_or_default();
+        table.row([
+            &it.advisory,
+            &format!("hash:{}", it.sha256),
+            &it.expires_at,
+            &format!("{}{justification}", it.reason),
+        ]);
+    }
     if exceptions.is_empty() { String::new() } else { format!("\n{table}") }
 }
 
@@ -239,6 +245,8 @@ same components are still refused. It confers no trust, and overrides neither an
 untrust of one version. It needs the role notary or administrator.
 
   quorate advisory exempt GHSA-jfh8-c2jp-5v3q app.jar --expires-in 14d --reason 'JNDI is off'
+  quorate advisory exempt CVE-2021-44228 app.jar --expires-in 90d --reason 'JndiLookup is removed' \\
+    --justification vulnerable_code_not_present
   quorate advisory exempt GHSA-jfh8-c2jp-5v3q app.jar --undo")]
 pub(crate) struct ExemptArgs {
     /// The ID of the advisory, or an alias such as a CVE
@@ -265,6 +273,11 @@ pub(crate) struct ExemptArgs {
     #[arg(long, value_name = "TEXT", required_unless_present = "end", value_parser = NonEmptyStringValueParser::new())]
     reason: Option<String>,
 
+    /// Why the advisory does not affect the artifact, so that `quorate impact --vex` states not_affected [default: the exception
+    /// only accepts the risk]
+    #[arg(long, value_name = "LABEL", conflicts_with = "end", value_parser = justifications())]
+    justification: Option<Justification>,
+
     /// Exclude files and subdirectories, as when the directory was notarized; may be repeated
     #[arg(long, value_name = "NAME")]
     exclude: Vec<String>,
@@ -277,6 +290,10 @@ struct Exempted<'a> {
     advisory: &'a str,
     exceptions: Vec<Exception>,
     ended: Vec<String>,
+}
+
+fn justifications() -> impl TypedValueParser<Value = Justification> {
+    PossibleValuesParser::new(Justification::ALL.map(Justification::word)).try_map(Justification::try_from)
 }
 
 /// Other commands read a duration as a time in the past.
@@ -333,7 +350,8 @@ async fn grant(
     let expires = expires.ok_or_else(|| {
         CliError::usage("--expires-in is too long for any clock", "give a duration such as 14d")
     })?;
-    match session.notary().exempt_all(artifacts, &args.id, expires, reason).await {
+    let grounds = Grounds { reason, justification: args.justification };
+    match session.notary().exempt_all(artifacts, &args.id, expires, grounds).await {
         Err(error @ Error::Advisory(AdvisoryError::NotCovered { .. })) => Err(CliError::not_found(
             error,
             format!("nothing was changed; check that {} is the right ledger", session.ledger_name),
@@ -378,7 +396,7 @@ mod tests {
     #[test]
     fn the_document_keeps_its_form() {
         let [advisory, sha256, expires_at, reason, index] = ["MAL-1", "ab", "t", "r", "7"].map(str::to_owned);
-        let exceptions = vec![Exception { advisory, sha256, expires_at, reason, index }];
+        let exceptions = vec![Exception { advisory, sha256, expires_at, reason, justification: None, index }];
         let document = Exempted { ledger: "default", advisory: "MAL-1", exceptions, ended: Vec::new() };
         let expected = concat!(
             r#"{"schema": 1,"kind": "exemption","ledger": "default","advisory": "MAL-1","exceptions": [{"advisory": "MAL-1","#,

@@ -1,12 +1,17 @@
 //! `quorate impact`: the artifacts and running Pods that an untrust or an advisory affects.
 
-use quorate_mirror::{Cell, ImpactReport, Snapshot, Subject};
+use std::path::{Path, PathBuf};
+
+use clap::builder::NonEmptyStringValueParser;
+use quorate_base::time::clock;
+use quorate_client::files::write_atomically;
+use quorate_mirror::{Cell, ImpactReport, NoVex, Snapshot, Subject};
 
 use super::sql::csv_line;
 use crate::args::{Global, OutputFormat};
 use crate::copy::LocalCopy;
 use crate::error::{CliError, Exit};
-use crate::output::impact::{coverage, table, warn};
+use crate::output::impact::{coverage, require_complete, table, warn};
 use crate::output::{Output, Table, text};
 use crate::session::{Session, online};
 
@@ -29,6 +34,7 @@ if a document that cannot be read may list a subject.
   quorate impact 'pkg:maven/org.apache.logging.log4j/log4j-core@>=2.0,<2.15'
   quorate impact --name openssl
   quorate impact MAL-2026-1 -o csv > affected.csv
+  quorate impact CVE-2021-44228 --vex app.vex.json --vex-author 'Example Ltd'
   quorate impact --admission https://admission.example:8443")]
 pub(crate) struct Args {
     /// A package URL with a version or a range, a SHA-256 digest, or the ID of an advisory
@@ -38,6 +44,14 @@ pub(crate) struct Args {
     /// Search for the packages of any ecosystem that have this name; may be repeated
     #[arg(long, value_name = "NAME[@VERSION]")]
     name: Vec<String>,
+
+    /// Also write an OpenVEX document about the advisories that cover these artifacts
+    #[arg(long, value_name = "FILE")]
+    vex: Option<PathBuf>,
+
+    /// The author that the OpenVEX document names [default: the origin of the ledger]
+    #[arg(long, value_name = "NAME", requires = "vex", value_parser = NonEmptyStringValueParser::new())]
+    vex_author: Option<String>,
 
     #[command(flatten)]
     gateway: pods::Gateway,
@@ -92,16 +106,39 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         if is_csv {
             session.output.hint(&summary(&document, session.output));
         }
+        if let Some(file) = &args.vex {
+            write_vex(&document, file, args.vex_author.as_deref(), session.output)?;
+        }
         // Without a subject, the unreadable documents are themselves part of the result.
-        if result.is_ok() && !subjects.is_empty() && !document.impact.unreadable.is_empty() {
-            let unread = text::count(document.impact.unreadable.len(), "document");
-            return Err(CliError::failed(
-                format!("the result may be incomplete, because {unread} could not be searched"),
-                "treat the artifacts in the warnings as affected, or store their documents again",
-            ));
+        if result.is_ok() && !subjects.is_empty() {
+            require_complete(&document)?;
         }
         result
     })
+}
+
+fn write_vex(
+    report: &ImpactReport,
+    file: &Path,
+    author: Option<&str>,
+    output: Output,
+) -> Result<(), CliError> {
+    let name = text::line(&file.display().to_string());
+    let author = author.unwrap_or(&report.checkpoint.origin);
+    let document = report.impact.to_openvex(author, clock::now().as_secs()).map_err(|error| {
+        let message = format!("{name} was not written: {error}");
+        match error {
+            NoVex::Empty => {
+                CliError::not_found(message, "an earlier file of that name is out of date; do not publish it")
+            }
+            NoVex::AwaitsAcceptance => {
+                CliError::failed(message, "run `quorate backup reconcile` and `quorate backup accept`")
+            }
+        }
+    })?;
+    write_atomically(file, format!("{document:#}\n").as_bytes())?;
+    output.hint(&format!("wrote {name}, which names every artifact above that an advisory covers"));
+    Ok(())
 }
 
 pub(super) fn parse_package(text: &str) -> Result<Subject, CliError> {

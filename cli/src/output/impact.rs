@@ -3,6 +3,7 @@
 use quorate_mirror::{Affected, Cause, Finding, Impact, ImpactReport};
 
 use super::{Output, Table, text};
+use crate::error::CliError;
 
 /// A feed can list thousands of versions in one range. The JSON output has all of them.
 const MAX_RANGE: usize = 80;
@@ -43,6 +44,20 @@ pub(crate) fn warn(report: &ImpactReport, output: Output) {
         output.warn(AWAITS_ACCEPTANCE);
     }
     report.warnings.iter().for_each(|warning| output.warn(&text::line(warning)));
+}
+
+/// Fails if a document that could not be searched may list what the user has asked about.
+pub(crate) fn require_complete(report: &ImpactReport) -> Result<(), CliError> {
+    match report.impact.unreadable.len() {
+        0 => Ok(()),
+        count => Err(CliError::failed(
+            format!(
+                "the result may be incomplete, because {} could not be searched",
+                text::count(count, "document")
+            ),
+            "treat the artifacts in the warnings as affected, or store their documents again",
+        )),
+    }
 }
 
 /// One row for each affected component, with the status of the artifact. Several SBOMs of an artifact that agree share a row.

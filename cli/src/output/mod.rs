@@ -10,6 +10,7 @@ pub(crate) mod impact;
 pub(crate) mod json;
 pub(crate) mod listing;
 pub(crate) mod notary;
+pub(crate) mod preview;
 mod printer;
 pub(crate) mod range;
 pub(crate) mod sigstore;

@@ -30,10 +30,10 @@ mod source;
 pub use batch::BatchLimit;
 pub use error::{AdvisoryError, Error, GitError, ImageError, SourceError};
 pub use notary::{
-    AdvisoryState, Authentication, Claim, Filter, Finding, ImportOptions, Imported, Inspection, ListedRecord,
-    Lookup, Migration, NotarizeOptions, Notary, Parts, Provenance, RECORD_RANGES, Reapplied, Recorded,
-    Records, Requirements, Reservation, Retractable, Retracted, RetractedCounts, RetractionPlan, Withdrawn,
-    awaits_acceptance, fetch_file, receipt_file, store_file,
+    AdvisoryState, Authentication, Claim, Filter, Finding, Grounds, ImportOptions, Imported, Inspection,
+    ListedRecord, Lookup, Migration, NotarizeOptions, Notary, Parts, Provenance, RECORD_RANGES, Reapplied,
+    Recorded, Records, Requirements, Reservation, Retractable, Retracted, RetractedCounts, RetractionPlan,
+    Withdrawn, awaits_acceptance, fetch_file, receipt_file, store_file,
 };
 pub use observer::{Notice, Observer, Skipped, Stage};
 pub use quorate_verdict::gate::{Endorsement, Refusal};

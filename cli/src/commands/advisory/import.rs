@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::builder::NonEmptyStringValueParser;
+use quorate_mirror::Preview;
 use quorate_notary::ImportOptions;
 use quorate_osv::{Progress, Report, Selection};
 use serde::Serialize;
@@ -10,7 +11,7 @@ use serde::Serialize;
 use crate::commands::untrust::require_right_ledger;
 use crate::copy::LocalCopy;
 use crate::error::{CliError, Exit};
-use crate::output::text;
+use crate::output::{impact, preview, text};
 use crate::session::Session;
 
 /// The most advisories, problems or warnings that are listed for people.
@@ -40,6 +41,7 @@ A bad record does not stop the others, but the exit code is 1. It is 4 if an --i
 
   quorate advisory import all.zip
   quorate advisory import maven/ --id CVE-2021-44228 --dry-run
+  quorate advisory import npm.zip --dry-run --vulnerabilities
   quorate advisory import debian.zip --id CVE-2024-6387 --ecosystem Debian:12")]
 pub(crate) struct Args {
     /// JSON or JSON Lines files, directories or zip archives; - for stdin
@@ -55,13 +57,20 @@ pub(crate) struct Args {
     #[arg(long, value_name = "NAME", value_parser = parse_ecosystem)]
     ecosystem: Vec<String>,
 
-    /// Show what would change, without writing anything
+    /// Show what would change and which artifacts it would stop, without writing to the ledger
     #[arg(long)]
     dry_run: bool,
+
+    /// Also show the artifacts that the other vulnerabilities of the feed affect, with their severity
+    #[arg(long, requires = "dry_run")]
+    vulnerabilities: bool,
 
     /// Lift narrowed and withdrawn advisories in a ledger that requires --retrust
     #[arg(long)]
     retrust: bool,
+
+    #[command(flatten)]
+    copy: LocalCopy,
 }
 
 /// The document `advisory_import`.
@@ -71,6 +80,8 @@ struct Document<'a> {
     dry_run: bool,
     #[serde(flatten)]
     report: &'a Report,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    preview: Option<&'a Preview>,
 }
 
 fn parse_ecosystem(name: &str) -> Result<String, String> {
@@ -81,9 +92,13 @@ pub(super) async fn run(session: &Session, args: &Args) -> Result<Exit, CliError
     for path in args.paths.iter().filter(|path| *path != "-") {
         path.metadata().map_err(CliError::io("read", path))?;
     }
-    let to = LocalCopy::default().destination(session);
+    let to = args.copy.destination(session);
     let conclusion = require_right_ledger(session, to.check_records()).await?;
-    let selection = Selection { ids: args.id.clone(), ecosystems: args.ecosystem.clone() };
+    let selection = Selection {
+        ids: args.id.clone(),
+        ecosystems: args.ecosystem.clone(),
+        previews_all: args.vulnerabilities,
+    };
     let options = ImportOptions { dry_run: args.dry_run, retrust: args.retrust };
     let spinner = session.output.spinner();
     let show = |progress| {
@@ -97,9 +112,20 @@ pub(super) async fn run(session: &Session, args: &Args) -> Result<Exit, CliError
     let report = quorate_osv::import(&session.notary(), &args.paths, &selection, options, show).await;
     spinner.finish_and_clear();
     let report = report?;
-    let document = Document { ledger: &session.ledger_name, dry_run: args.dry_run, report: &report };
+    let ledger = &session.ledger_name;
+    let mut preview = None;
+    // A feed that adds nothing needs no copy of the ledger.
+    if args.vulnerabilities || !report.proposals.is_empty() {
+        preview = Some(args.copy.artifacts(session).await?.preview(ledger, &report.proposals).await?);
+    }
+    let document = Document { ledger, dry_run: args.dry_run, report: &report, preview: preview.as_ref() };
     warn(session, args, &report);
-    session.output.result("advisory_import", &document, summary)?;
+    preview.iter().for_each(|it| impact::warn(&it.coverage, session.output));
+    session.output.result("advisory_import", &document, |document| {
+        summary(document)
+            + &document.preview.map(|it| preview::layout(it, session.output)).unwrap_or_default()
+    })?;
+    preview.iter().try_for_each(|it| impact::require_complete(&it.coverage))?;
     Ok(match (report.problems.count, report.missing.len()) {
         (0, 0) => conclusion?,
         (0, _) => Exit::NotFound,
@@ -207,7 +233,7 @@ mod tests {
             advisory: None,
             message: "m".into(),
         }]);
-        let document = Document { ledger: "default", dry_run: false, report: &report };
+        let document = Document { ledger: "default", dry_run: false, report: &report, preview: None };
         let expected = concat!(
             r#"{"schema": 1,"kind": "advisory_import","ledger": "default","dry_run": false,"selected": "3","unchanged": "1","#,
             r#""skipped_vulnerabilities": "2","skipped_ecosystems": "0","transactions": "1","changes": [{"advisory": "MAL-1","#,

@@ -156,6 +156,7 @@ impl<'a> Tally<'a> {
             incomparable: matched.doubt.is_some(),
             doubt: matched.doubt.map(|doubt| doubt.to_string()),
             causes: records.chain(review.advisories.iter().map(of_range)).collect(),
+            subjects: matched.subjects.clone(),
         }
     }
 
@@ -189,13 +190,18 @@ fn of_record(review: &Review, assessment: &Assessment) -> Cause {
         reason: assessment.stated_reason.clone(),
         index: assessment.decided_at.map(|index| index.to_string()),
         exception: None,
+        aliases: Vec::new(),
+        package: None,
+        is_doubtful: false,
     }
 }
 
-fn of_range(RangeMatch { stated, index, exception, .. }: &RangeMatch) -> Cause {
+fn of_range(RangeMatch { stated, index, package, doubt, names, exception, .. }: &RangeMatch) -> Cause {
     let exemption = |it: &Exception| Exemption {
         expires: rfc3339(it.expires),
         reason: it.reason.clone(),
+        justification: it.justification,
+        digests: [it.artifact.to_string()].into_iter().chain(it.manifests.iter().cloned()).collect(),
         index: it.index.get(),
     };
     Cause {
@@ -205,5 +211,8 @@ fn of_range(RangeMatch { stated, index, exception, .. }: &RangeMatch) -> Cause {
         reason: Some(stated.reason.clone()).filter(|reason| !reason.is_empty()),
         index: Some(index.to_string()),
         exception: exception.as_ref().map(exemption),
+        aliases: names.aliases.clone(),
+        package: Some(package.to_string()),
+        is_doubtful: doubt.is_some(),
     }
 }

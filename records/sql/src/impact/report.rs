@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use quorate_core::report::text;
-use quorate_notary::rule::Concern;
+use quorate_notary::rule::{Concern, Justification};
 use serde::Serialize;
 
 /// What some subjects affect, as of the checkpoint of the [`Snapshot`](crate::Snapshot).
@@ -78,6 +78,9 @@ pub struct Finding {
     pub doubt: Option<String>,
     /// The untrusts and advisories that apply to it.
     pub causes: Vec<Cause>,
+    /// The positions of the subjects that it matches.
+    #[serde(skip)]
+    pub subjects: Vec<usize>,
 }
 
 /// Where an SBOM is stored, and how it belongs to an artifact.
@@ -110,6 +113,15 @@ pub struct Cause {
     pub index: Option<String>,
     /// The exception that exempts this artifact from the advisory.
     pub exception: Option<Exemption>,
+    /// The other names of the advisory.
+    #[serde(skip)]
+    pub aliases: Vec<String>,
+    /// The URL of the package that the advisory covers.
+    #[serde(skip)]
+    pub package: Option<String>,
+    /// Whether the advisory covers it only because something about it is unknown.
+    #[serde(skip)]
+    pub is_doubtful: bool,
 }
 
 /// An exception that is in force.
@@ -120,6 +132,12 @@ pub struct Exemption {
     pub expires: String,
     /// The reason that its author gave.
     pub reason: String,
+    /// Why the advisory does not affect the artifact, if its author has said so.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub justification: Option<Justification>,
+    /// The digest of the artifact for which it was granted, and the manifests that its author hashed, in hex.
+    #[serde(skip)]
+    pub digests: Vec<String>,
     /// The transaction that recorded it.
     #[serde(serialize_with = "text")]
     pub index: u64,

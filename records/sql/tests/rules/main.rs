@@ -4,9 +4,11 @@
 
 mod impact;
 mod migration;
+mod preview;
 mod queries;
 mod sample;
 mod scope;
 mod statuses;
 mod trails;
 mod verification;
+mod vex;

@@ -127,6 +127,7 @@ impl Context<'_> {
         let exemption = |it: &Exception| Exemption {
             expires: rfc3339(it.expires),
             reason: it.reason.clone(),
+            justification: it.justification,
             recorded: self.authors.of(it.index),
         };
         Advisory {

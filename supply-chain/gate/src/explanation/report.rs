@@ -8,6 +8,7 @@ use quorate_client::CertifiedCheckpoint;
 use quorate_client::report::Checkpoint;
 use quorate_notary::{Outcome, report};
 use quorate_verdict::gate::{Refusal, Rule};
+use quorate_verdict::rule::Justification;
 use serde::Serialize;
 
 /// The result of [`Gate::explain`](crate::Gate::explain).
@@ -103,6 +104,8 @@ pub struct Advisory {
 pub struct Exemption {
     pub expires: String,
     pub reason: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub justification: Option<Justification>,
     pub recorded: Option<Authorship>,
 }
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::position::Micros;
 use quorate_notary::Advisory;
-use quorate_notary::rule::Selected;
+use quorate_notary::rule::{Names, Proposal, Selected, Severity};
 
 use crate::affected::Affected;
 use crate::ecosystem;
@@ -18,7 +18,8 @@ use crate::wanted::{Selection, Wanted, union};
 
 enum Choice {
     Import(Box<Advisory>),
-    SkipVulnerability,
+    /// It has a proposal if all vulnerabilities are previewed.
+    SkipVulnerability(Option<Box<Proposal>>),
     SkipEcosystem,
 }
 
@@ -26,6 +27,7 @@ enum Choice {
 struct Candidate {
     modified: Micros,
     choice: Choice,
+    severity: Severity,
     /// Its id and aliases, followed by what it fixes. They are kept only if any vulnerability is wanted.
     names: Vec<String>,
     /// How many of `names` are its own.
@@ -70,7 +72,13 @@ impl<'a> Candidates<'a> {
             entry => {
                 let names: Vec<_> = record.names().filter(|_| !self.wanted.is_empty()).cloned().collect();
                 let own = names.len().min(1 + record.aliases.len());
-                entry.insert_entry(Candidate { modified: record.modified, choice, names, own });
+                entry.insert_entry(Candidate {
+                    modified: record.modified,
+                    choice,
+                    severity: record.severity,
+                    names,
+                    own,
+                });
             }
         }
     }
@@ -81,7 +89,8 @@ impl<'a> Candidates<'a> {
         let names: Vec<_> = wanted.iter().filter_map(|it| it.given.clone()).collect();
         let is_named = !names.is_empty();
         if !record.is_malware && wanted.is_empty() && followed.is_none() {
-            return Choice::SkipVulnerability;
+            let is_previewed = self.selection.previews_all && !record.is_withdrawn;
+            return Choice::SkipVulnerability(is_previewed.then(|| Box::new(unselected(record, given))));
         }
         let mut is_outside = |selection: &[String]| {
             if selection.is_empty() {
@@ -141,13 +150,13 @@ impl<'a> Candidates<'a> {
     pub(crate) fn learn_names(&mut self) -> Vec<String> {
         while self.latest.values().filter(|it| self.wanted.learn(&it.names[..it.own])).count() > 0 {}
         let is_missed = |it: &Candidate| {
-            matches!(it.choice, Choice::SkipVulnerability) && !self.wanted.called(&it.names).is_empty()
+            matches!(it.choice, Choice::SkipVulnerability(_)) && !self.wanted.called(&it.names).is_empty()
         };
         self.latest.iter().filter(|(_, it)| is_missed(it)).map(|(id, _)| id.clone()).collect()
     }
 
     /// The advisories to import, the vulnerabilities to remember, and the report so far.
-    pub(crate) fn finish(self) -> (Vec<Advisory>, Vec<Selected>, Report) {
+    pub(crate) fn finish(self) -> (Vec<(Advisory, Severity)>, Vec<Selected>, Report) {
         let mut report = self.report;
         let is_found = |id: &&String| self.found.iter().any(|found| found.eq_ignore_ascii_case(id));
         report.missing = self.selection.ids.iter().filter(|id| !is_found(id)).cloned().collect();
@@ -155,7 +164,7 @@ impl<'a> Candidates<'a> {
             .warnings
             .extend(self.selection.ecosystems.iter().filter_map(|it| unmatched(it, &self.ecosystems)));
         let mut advisories = Vec::new();
-        for Candidate { choice, names, .. } in self.latest.into_values() {
+        for Candidate { choice, severity, names, .. } in self.latest.into_values() {
             match choice {
                 Choice::Import(mut advisory) => {
                     let wanted = self.wanted.called(&names);
@@ -163,14 +172,27 @@ impl<'a> Candidates<'a> {
                     let mut seen = BTreeSet::from([advisory.id.to_uppercase()]);
                     advisory.aliases.retain(|name| seen.insert(name.to_uppercase()));
                     advisory.aliases.sort();
-                    advisories.push(*advisory);
+                    advisories.push((*advisory, severity));
                 }
-                Choice::SkipVulnerability => report.skipped_vulnerabilities += 1,
+                Choice::SkipVulnerability(proposal) => {
+                    report.skipped_vulnerabilities += 1;
+                    report.proposals.extend(proposal.map(|it| *it));
+                }
                 Choice::SkipEcosystem => report.skipped_ecosystems += 1,
             }
         }
         report.selected = advisories.len();
         (advisories, self.wanted.to_remember(&report.missing), report)
+    }
+}
+
+/// What a vulnerability would block if it were named. Its flaws are not reported, because it is not imported.
+fn unselected(record: &Record, ecosystems: &[String]) -> Proposal {
+    Proposal {
+        names: Names { id: record.id.clone(), aliases: record.names().skip(1).cloned().collect() },
+        severity: record.severity,
+        is_selected: false,
+        ranges: Affected::read(record, ecosystems).ranges.into_iter().collect(),
     }
 }
 
@@ -184,7 +206,10 @@ fn unite(kept: &mut Choice, other: Choice) {
             kept.is_named |= other.is_named;
             kept.is_complete &= other.is_complete;
         }
-        (Choice::Import(_), Choice::SkipVulnerability | Choice::SkipEcosystem) => {}
+        (Choice::SkipVulnerability(Some(kept)), Choice::SkipVulnerability(other)) => {
+            kept.ranges.extend(other.into_iter().flat_map(|it| it.ranges));
+        }
+        (Choice::Import(_), Choice::SkipVulnerability(_) | Choice::SkipEcosystem) => {}
         (kept, other) => *kept = other,
     }
 }

@@ -6,7 +6,8 @@
 use std::path::PathBuf;
 use std::thread;
 
-use quorate_notary::{AdvisoryChange, Error, ImportOptions, Notary};
+use quorate_notary::rule::{Names, Proposal, Severity};
+use quorate_notary::{Advisory, AdvisoryChange, Error, ImportOptions, Notary};
 use tokio::sync::mpsc;
 
 use crate::candidates::Candidates;
@@ -72,8 +73,10 @@ pub async fn import(
         }));
     }
     // Packages that share an index name share a key. Writing them together keeps its history short, which every verdict reads.
-    advisories
-        .sort_by_cached_key(|advisory| advisory.ranges.first().map(|range| range.package().index_name()));
+    advisories.sort_by_cached_key(|(advisory, _)| {
+        advisory.ranges.first().map(|range| range.package().index_name())
+    });
+    let (advisories, severities): (Vec<_>, Vec<_>) = advisories.into_iter().unzip();
     for (number, batch) in advisories.chunks(BATCH).enumerate() {
         progress(Progress::Imported { done: number * BATCH, total: advisories.len() });
         let imported = notary.import(batch, options).await?;
@@ -87,7 +90,24 @@ pub async fn import(
             report.problems.extend([Problem { source: None, advisory: Some(id.clone()), message }]);
         }
     }
+    if options.dry_run {
+        let proposals = advisories.into_iter().zip(severities).filter_map(|it| proposal(it, &report.changes));
+        report.proposals.extend(proposals);
+    }
     Ok(report)
+}
+
+/// Returns `None` if importing the advisory would add no range. `changes` are in the order of their ids.
+fn proposal(
+    (advisory, severity): (Advisory, Severity),
+    changes: &[(String, AdvisoryChange)],
+) -> Option<Proposal> {
+    use AdvisoryChange::{Added, LiftDenied, Modified, NeedsRetrust};
+    let position = changes.binary_search_by(|(id, _)| id.cmp(&advisory.id)).ok()?;
+    let may_add =
+        matches!(changes[position].1, Added | Modified | LiftDenied | NeedsRetrust) && !advisory.is_withdrawn;
+    let Advisory { id, aliases, ranges, .. } = advisory;
+    may_add.then_some(Proposal { names: Names { id, aliases }, severity, is_selected: true, ranges })
 }
 
 async fn gather<'a>(

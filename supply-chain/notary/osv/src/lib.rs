@@ -18,6 +18,7 @@ pub mod fuzz;
 mod import;
 mod record;
 mod report;
+mod severity;
 mod values;
 mod wanted;
 

@@ -5,12 +5,13 @@
 use chrono::{DateTime, NaiveDateTime};
 use quorate_core::display::shorten;
 use quorate_core::position::Micros;
+use quorate_notary::rule::Severity;
 use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use crate::ecosystem;
 use crate::report::Problem;
+use crate::{ecosystem, severity};
 
 /// The summary is stored with every range of the advisory.
 const MAX_SUMMARY_CHARACTERS: usize = 200;
@@ -27,6 +28,7 @@ pub(crate) struct Record {
     pub(crate) summary: String,
     pub(crate) is_withdrawn: bool,
     pub(crate) is_malware: bool,
+    pub(crate) severity: Severity,
     /// JSON text. It is most of a record, and is parsed only if the record is imported.
     pub(crate) affected: String,
     pub(crate) flaws: Vec<String>,
@@ -42,6 +44,7 @@ struct Fields<'a> {
     modified: Value,
     withdrawn: Value,
     summary: Value,
+    severity: Value,
     database_specific: Value,
     #[serde(borrow)]
     affected: Option<&'a RawValue>,
@@ -123,6 +126,10 @@ impl Record {
             summary: shorten(fields.summary.as_str().unwrap_or_default().trim(), MAX_SUMMARY_CHARACTERS),
             is_withdrawn,
             is_malware,
+            severity: match is_malware {
+                true => Severity::Malware,
+                false => severity::of_record(&fields.database_specific, &fields.severity),
+            },
             affected: affected.to_owned(),
             flaws,
         })

@@ -4,6 +4,7 @@ use std::fmt;
 
 use quorate_core::report::Text;
 use quorate_notary::AdvisoryChange;
+use quorate_notary::rule::Proposal;
 use serde::ser::SerializeMap as _;
 use serde::{Serialize, Serializer};
 use serde_json::json;
@@ -30,6 +31,9 @@ pub struct Report {
     pub problems: Problems,
     /// The valid records that block more, or less, than the user may expect.
     pub warnings: Problems,
+    /// After a dry run, the advisories that would gain ranges, and with [`previews_all`](crate::Selection::previews_all) those that
+    /// were skipped.
+    pub proposals: Vec<Proposal>,
 }
 
 impl Report {

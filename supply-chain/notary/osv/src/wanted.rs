@@ -11,6 +11,8 @@ pub struct Selection {
     pub ids: Vec<String>,
     /// Ecosystems or releases, such as `npm` or `Debian:12`. If empty, all are selected.
     pub ecosystems: Vec<String>,
+    /// Whether a dry run also [proposes](crate::Report::proposals) the vulnerabilities that it would not import.
+    pub previews_all: bool,
 }
 
 pub(crate) struct Wanted {

@@ -4,13 +4,28 @@ use std::collections::BTreeSet;
 
 use quorate_client::{Hash, Micros, Precondition, PutOptions, Query, Transaction};
 use quorate_keys::registry::{ADVISORY, EXCEPTION};
-use quorate_verdict::rule::{Exception, Facts, StoredException};
+use quorate_verdict::rule::{Exception, Facts, Justification, StoredException};
 use quorate_verdict::{Artifact, Kind, Record};
 
 use super::advisories::encode;
 use super::handle::{Notary, PAGE};
 use super::lookup::Lookup;
 use crate::error::{AdvisoryError, Error};
+
+/// Why an exception is granted. A text alone converts to grounds without a justification.
+#[derive(Debug, Clone, Copy)]
+pub struct Grounds<'a> {
+    /// An explanation for people, which must not be empty.
+    pub reason: &'a str,
+    /// See [`Exception::justification`].
+    pub justification: Option<Justification>,
+}
+
+impl<'a, T: AsRef<str> + ?Sized> From<&'a T> for Grounds<'a> {
+    fn from(reason: &'a T) -> Self {
+        Self { reason: reason.as_ref(), justification: None }
+    }
+}
 
 impl Notary {
     /// Exempts an artifact from each advisory with this id or alias that covers it or one of its components, replacing earlier
@@ -20,8 +35,9 @@ impl Notary {
         artifact: &Artifact,
         name: &str,
         expires: Micros,
-        reason: &str,
+        grounds: impl Into<Grounds<'_>>,
     ) -> Result<Vec<Exception>, Error> {
+        let Grounds { reason, justification } = grounds.into();
         if reason.trim().is_empty() {
             return Err(AdvisoryError::NoReason.into());
         }
@@ -32,10 +48,18 @@ impl Notary {
         let ids = covering(&mut lookup, artifact, name).await?;
         let keys: Vec<_> = ids.iter().map(|id| Exception::key(artifact.sha256, id).to_string()).collect();
         lookup.complete(|facts| facts.exceptions(&keys)).await?;
+        // Gates of 0.3.0 ignore an exception with either field, so a plain one has neither.
+        let manifests = artifact.manifests.iter().filter(|_| justification.is_some());
+        let manifests: Vec<_> = manifests.map(Hash::to_string).collect();
         let mut transaction = Transaction::new();
         for (id, key) in ids.iter().zip(keys) {
-            let stored =
-                StoredException { advisory: id.clone(), expires: expires.get(), reason: reason.to_owned() };
+            let stored = StoredException {
+                advisory: id.clone(),
+                expires: expires.get(),
+                reason: reason.to_owned(),
+                justification,
+                manifests: manifests.clone(),
+            };
             // Without the precondition, a leader could hold back a renewal until the exception has been ended.
             let revision = lookup.revisions.get(&key).copied();
             let options = PutOptions::new().content_type(Record::CONTENT_TYPE).expires_at(expires);
@@ -44,8 +68,15 @@ impl Notary {
                 .put_reserved(Exception::key(artifact.sha256, id), encode(&stored), options);
         }
         let (index, artifact) = (self.commit_lift(transaction, name).await?.index, artifact.sha256);
-        let exception =
-            |advisory| Exception { artifact, advisory, expires, reason: reason.to_owned(), index };
+        let exception = |advisory| Exception {
+            artifact,
+            advisory,
+            expires,
+            reason: reason.to_owned(),
+            justification,
+            manifests: manifests.clone(),
+            index,
+        };
         Ok(ids.into_iter().map(exception).collect())
     }
 
@@ -55,12 +86,13 @@ impl Notary {
         artifacts: &[Artifact],
         name: &str,
         expires: Micros,
-        reason: &str,
+        grounds: impl Into<Grounds<'_>>,
     ) -> Result<Vec<Exception>, Error> {
+        let grounds = grounds.into();
         let mut exceptions = Vec::new();
         let mut not_covered = None;
         for artifact in artifacts {
-            match self.exempt(artifact, name, expires, reason).await {
+            match self.exempt(artifact, name, expires, grounds).await {
                 Err(error @ Error::Advisory(AdvisoryError::NotCovered { .. })) => not_covered = Some(error),
                 granted => exceptions.extend(granted?),
             }

@@ -31,6 +31,7 @@ mod writers;
 
 pub use allowance::{Parts, Reservation};
 pub use authenticate::{Authentication, Finding, Requirements, awaits_acceptance};
+pub use exceptions::Grounds;
 pub use files::{fetch_file, store_file};
 pub use handle::Notary;
 pub use import::{AdvisoryState, ImportOptions, Imported};

@@ -1,7 +1,7 @@
 //! The version ranges of advisories, and the exceptions from them.
 
 use quorate_base::time::rfc3339;
-use quorate_verdict::rule::{self, StatedRange};
+use quorate_verdict::rule::{self, Justification, StatedRange};
 use serde::Serialize;
 
 #[derive(Debug, Serialize)]
@@ -47,6 +47,8 @@ pub struct Exception {
     pub sha256: String,
     pub expires_at: String,
     pub reason: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub justification: Option<Justification>,
     pub index: String,
 }
 
@@ -57,6 +59,7 @@ impl From<&rule::Exception> for Exception {
             sha256: exception.artifact.to_string(),
             expires_at: rfc3339(exception.expires),
             reason: exception.reason.clone(),
+            justification: exception.justification,
             index: exception.index.to_string(),
         }
     }

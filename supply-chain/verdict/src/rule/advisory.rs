@@ -9,6 +9,7 @@ use quorate_keys::Key;
 use quorate_keys::registry::{ADVISORY, EXCEPTION, RANGE};
 use serde::{Deserialize, Serialize};
 
+use super::justification::Justification;
 use super::slot::name_hash;
 use crate::package::{Package, PackageRange};
 use crate::record::Status;
@@ -54,6 +55,10 @@ pub struct Exception {
     pub expires: Micros,
     /// Why it was granted. Escape it before displaying it.
     pub reason: String,
+    /// Why the advisory does not affect the artifact; `None` if the exception only accepts the risk.
+    pub justification: Option<Justification>,
+    /// With a justification, the manifests of the image that its author hashed, in hex. Those in a record are only a builder's claim.
+    pub manifests: Vec<String>,
     /// The transaction that granted it.
     pub index: LogIndex,
 }
@@ -68,6 +73,12 @@ pub struct StoredException {
     pub expires: u64,
     /// Why it was granted.
     pub reason: String,
+    /// See [`Exception::justification`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub justification: Option<Justification>,
+    /// See [`Exception::manifests`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub manifests: Vec<String>,
 }
 
 /// One value in the history of an advisory's privileged key.
@@ -131,10 +142,19 @@ impl Exception {
 
     /// Returns `None` unless the value is an exception that belongs under this key.
     pub(super) fn read(key: &str, value: &[u8], index: LogIndex) -> Option<Self> {
-        let StoredException { advisory, expires, reason } = serde_json::from_slice(value).ok()?;
+        let StoredException { advisory, expires, reason, justification, manifests } =
+            serde_json::from_slice(value).ok()?;
         let artifact = Hash::from_hex(key.strip_prefix(EXCEPTION.prefix())?.split('/').next()?).ok()?;
         let is_own = Self::key(artifact, &advisory).to_string() == key;
-        is_own.then_some(Self { artifact, advisory, expires: Micros::new(expires), reason, index })
+        is_own.then_some(Self {
+            artifact,
+            advisory,
+            expires: Micros::new(expires),
+            reason,
+            justification,
+            manifests,
+            index,
+        })
     }
 }
 

@@ -1,9 +1,11 @@
 //! Decides what a feed's record of an advisory changes in a ledger.
 
 use quorate_core::position::{LogIndex, Micros};
+use serde::Serialize;
 
 use super::advisory::{AdvisoryRange, Decision, Lifts};
 use super::facts::Facts;
+use super::names::Names;
 use super::needs::Needs;
 use super::ranges::AdvisoryFacts;
 use crate::package::PackageRange;
@@ -30,6 +32,52 @@ pub struct Advisory {
     pub is_named: bool,
     /// The ecosystems and releases that were selected; empty for all. They are only remembered.
     pub ecosystems: Vec<String>,
+}
+
+/// An advisory that a dry run has not written, and whose effect can be previewed.
+#[derive(Debug, Clone)]
+pub struct Proposal {
+    /// Its id and its other names.
+    pub names: Names,
+    /// What its feed says.
+    pub severity: Severity,
+    /// Whether the import would write it.
+    pub is_selected: bool,
+    /// What it affects.
+    pub ranges: Vec<PackageRange>,
+}
+
+/// How severe a feed considers an advisory, in ascending order. No verdict depends on it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(into = "&'static str")]
+#[expect(missing_docs, reason = "these are the usual ratings")]
+pub enum Severity {
+    Unknown,
+    Low,
+    Medium,
+    High,
+    Critical,
+    Malware,
+}
+
+impl Severity {
+    /// The word in tables and documents.
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Unknown => "unknown",
+            Self::Low => "low",
+            Self::Medium => "medium",
+            Self::High => "high",
+            Self::Critical => "critical",
+            Self::Malware => "malware",
+        }
+    }
+}
+
+impl From<Severity> for &'static str {
+    fn from(severity: Severity) -> Self {
+        severity.word()
+    }
 }
 
 /// What an import did with one advisory.

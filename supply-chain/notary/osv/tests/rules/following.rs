@@ -5,6 +5,8 @@ use quorate_notary::AdvisoryChange::{
     Added, LiftDenied, Modified, NeedsRetrust, Older, Withdrawn, WithdrawnByHand,
 };
 use quorate_notary::Notary;
+use quorate_notary::rule::Severity;
+use quorate_osv::Selection;
 use serde_json::json;
 
 use crate::support::{Fixture, changes, entry, npm, record, with, withdrawn};
@@ -199,4 +201,27 @@ async fn a_vulnerability_is_known_and_followed_by_all_its_names() {
     assert_eq!(in_force("CVE-1").await, ["ALSA-1"]);
     let later = it.import(&[about("GHSA-4", "npm", "aliases", &["CVE-1"])]).await;
     assert_eq!(later.skipped_vulnerabilities, 1);
+}
+
+#[tokio::test]
+async fn a_dry_run_proposes_what_gains_ranges_and_on_request_what_is_skipped() {
+    let mut it = Fixture::new().await;
+    it.import(&[npm("MAL-1", 1, "introduced=0"), npm("MAL-2", 1, "introduced=0")]).await;
+    let feed = json!([
+        npm("MAL-1", 1, "introduced=0"),
+        withdrawn(npm("MAL-2", 2, "introduced=0")),
+        npm("MAL-3", 1, "introduced=2.0.0"),
+        with(npm("GHSA-1", 1, "introduced=0"), "database_specific", json!({"severity": "HIGH"})),
+        npm("GHSA-2", 1, "introduced=0"),
+        withdrawn(npm("GHSA-2", 2, "introduced=0")),
+    ]);
+    let path = it.write("preview.json", feed.to_string());
+    it.options.dry_run = true;
+    let (malware, skipped) = (("MAL-3", Severity::Malware, true), ("GHSA-1", Severity::High, false));
+    for (previews_all, expected) in [(false, &[malware][..]), (true, &[skipped, malware])] {
+        let report = it.import_path(path.clone(), &Selection { previews_all, ..Selection::default() }).await;
+        let proposed = report.proposals.iter().map(|it| (it.names.id.as_str(), it.severity, it.is_selected));
+        assert_eq!(Vec::from_iter(proposed), expected);
+        assert!(report.transactions == 0 && report.proposals.iter().all(|it| it.ranges.len() == 1));
+    }
 }

@@ -41,8 +41,11 @@ impl Fixture {
 
     pub(crate) async fn import_named(&self, records: &[Value], ids: &[&str], ecosystems: &[&str]) -> Report {
         let [ids, ecosystems] = [ids, ecosystems].map(|list| list.iter().map(ToString::to_string).collect());
-        self.import_path(self.write("feed.json", json!(records).to_string()), &Selection { ids, ecosystems })
-            .await
+        self.import_path(
+            self.write("feed.json", json!(records).to_string()),
+            &Selection { ids, ecosystems, ..Selection::default() },
+        )
+        .await
     }
 
     pub(crate) async fn import(&self, records: &[Value]) -> Report {
