@@ -21,16 +21,27 @@ pub(crate) fn new_client(fixture: &Fixture) -> Client {
     fixture.cluster.builder().timeout(Duration::from_secs(600)).build().unwrap()
 }
 
-/// The decision on `app`, and the calls and bytes that it took.
-pub(crate) async fn cost(fixture: &Fixture, client: &Client, policy: &str) -> (Decision, usize, usize) {
-    let gate = Gate::new(client, quorate_gate::parse_policy(policy).unwrap(), "default", None);
+/// The result of some work with a [new client](new_client), and the calls and bytes that it took. The clock is paused meanwhile,
+/// because a client repeats a read that seems slow, which on a busy machine would count twice.
+async fn counted<T>(fixture: &Fixture, work: impl Future<Output = T>) -> (T, usize, usize) {
     let (calls, bytes) = (fixture.cluster.calls(), fixture.cluster.bytes_read());
-    let decision = decide(&gate, "app").await;
-    (decision, fixture.cluster.calls() - calls, fixture.cluster.bytes_read() - bytes)
+    tokio::time::pause();
+    let result = work.await;
+    tokio::time::resume();
+    (result, fixture.cluster.calls() - calls, fixture.cluster.bytes_read() - bytes)
 }
 
-async fn verdict(fixture: &Fixture, client: &Client) -> Verdict {
-    cost(fixture, client, DEFAULTS).await.0.verdict()
+fn gate_of(client: &Client, policy: &str) -> Gate {
+    Gate::new(client, quorate_gate::parse_policy(policy).unwrap(), "default", None)
+}
+
+/// The decision on `app`, and the calls and bytes that it took.
+pub(crate) async fn cost(fixture: &Fixture, client: &Client, policy: &str) -> (Decision, usize, usize) {
+    counted(fixture, decide(&gate_of(client, policy), "app")).await
+}
+
+async fn verdict(client: &Client) -> Verdict {
+    decide(&gate_of(client, DEFAULTS), "app").await.verdict()
 }
 
 fn nightly(night: usize, component: &str) -> Value {
@@ -75,7 +86,7 @@ async fn sboms_with_the_same_components_are_read_once_and_all_count() {
     assert!((2 * PADDING..4 * PADDING).contains(&bytes), "{bytes}");
     assert_eq!(fixture.notary.examine(artifact("app").all()).await.unwrap()[0].documents.len(), 20);
     fixture.untrust(COMPONENT).await;
-    assert_eq!(verdict(&fixture, &fixture.client).await, Verdict::Untrusted);
+    assert_eq!(verdict(&fixture.client).await, Verdict::Untrusted);
 }
 
 #[tokio::test]
@@ -91,7 +102,7 @@ async fn sboms_without_a_listing_and_attested_ones_are_read_only_by_the_first_ch
     assert!(first > 20 * PADDING && second < 3 * PADDING, "{first} {second}");
     assert_eq!(decision.verdict(), Verdict::Trusted);
     fixture.untrust(COMPONENT).await;
-    assert_eq!(verdict(&fixture, &client).await, Verdict::Untrusted);
+    assert_eq!(verdict(&client).await, Verdict::Untrusted);
 }
 
 #[tokio::test]
@@ -103,7 +114,7 @@ async fn the_loss_of_an_sbom_that_is_not_read_still_refuses() {
             let listing = is_claimed.then_some(listing_of(&fixture, "other").await);
             let first = attach_claiming(&fixture, "app", &nightly(0, COMPONENT), listing.as_deref()).await;
             attach_claiming(&fixture, "app", &nightly(1, COMPONENT), listing.as_deref()).await;
-            assert_eq!(verdict(&fixture, &fixture.client).await, Verdict::Trusted);
+            assert_eq!(verdict(&fixture.client).await, Verdict::Trusted);
             let part = first.keys().next().unwrap();
             let transaction = match damage {
                 0 => Transaction::new().erase(part, Revision::FIRST),
@@ -111,7 +122,7 @@ async fn the_loss_of_an_sbom_that_is_not_read_still_refuses() {
                 _ => Transaction::new().put(part, "y".repeat(first.size)),
             };
             fixture.client.ledger("default").commit(transaction).await.unwrap();
-            assert_eq!(verdict(&fixture, &fixture.client).await, Verdict::Invalid, "{is_claimed} {damage}");
+            assert_eq!(verdict(&fixture.client).await, Verdict::Invalid, "{is_claimed} {damage}");
         }
     }
 }
@@ -145,10 +156,10 @@ async fn a_false_listing_hides_nothing_that_another_record_states() {
     attach_claiming(&fixture, "app", &harmful, Some(&lie)).await;
     attach(&fixture, "app", &harmless).await;
     attach(&fixture, "app", &crate::support::sbom("library")).await;
-    assert_eq!(verdict(&fixture, &new_client(&fixture)).await, Verdict::Untrusted);
+    assert_eq!(verdict(&new_client(&fixture)).await, Verdict::Untrusted);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn the_calls_for_authors_and_attestations_do_not_grow_with_the_builds() {
     let fixture = Fixture::new();
     let policy = |author: &str| {
@@ -180,7 +191,7 @@ async fn an_old_attestation_meets_a_rule_that_the_newer_ones_do_not() {
         fixture.store_as(author, &statement("app", PROVENANCE, &json!({"build": build}))).await;
     }
     let policy = format!("[[attestations]]\ntype = '{PROVENANCE}'\nauthors = ['ci']");
-    assert_eq!(cost(&fixture, &fixture.client, &policy).await.0.verdict(), Verdict::Trusted);
+    assert_eq!(decide(&fixture.gate(&policy), "app").await.verdict(), Verdict::Trusted);
 }
 
 #[tokio::test]
@@ -211,14 +222,16 @@ async fn a_list_reads_the_history_of_an_artifact_once() {
         fixture.notarize("app").await;
     }
     let (_, _, one_check) = cost(&fixture, &new_client(&fixture), DEFAULTS).await;
-    let before = fixture.cluster.bytes_read();
     let notary = Notary::new(new_client(&fixture).ledger("default"));
-    let mut records = notary.list(Filter { latest: true, ..Filter::default() }).await.unwrap();
-    let (mut pages, mut rows) = (0, 0);
-    while let Some(page) = records.next_page().await.unwrap() {
-        (pages, rows) = (pages + 1, rows + page.len());
-    }
-    let bytes = fixture.cluster.bytes_read() - before;
+    let list = async {
+        let mut records = notary.list(Filter { latest: true, ..Filter::default() }).await.unwrap();
+        let (mut pages, mut rows) = (0, 0);
+        while let Some(page) = records.next_page().await.unwrap() {
+            (pages, rows) = (pages + 1, rows + page.len());
+        }
+        (pages, rows)
+    };
+    let ((pages, rows), _, bytes) = counted(&fixture, list).await;
     assert!(pages > 2 && rows == 1 && bytes < 2 * one_check, "{pages} {rows} {bytes} {one_check}");
 }
 
@@ -230,11 +243,10 @@ async fn a_write_about_another_artifact_ends_no_cached_decision() {
     let all: Artifacts = names.iter().map(|name| artifact(name).all()[0].clone()).collect::<Vec<_>>().into();
     fixture.notary.notarize(&all, &NotarizeOptions::default()).await.unwrap();
     fixture.untrust(COMPONENT).await;
-    let gate = fixture.gate(DEFAULTS);
+    let gate = gate_of(&new_client(&fixture), DEFAULTS);
     let check = async || {
-        let before = fixture.cluster.bytes_read();
-        let refused = gate.check(&all).await.decisions.iter().filter(|it| !it.refusals.is_empty()).count();
-        (refused, fixture.cluster.bytes_read() - before)
+        let (report, _, bytes) = counted(&fixture, gate.check(&all)).await;
+        (report.decisions.iter().filter(|it| !it.refusals.is_empty()).count(), bytes)
     };
     let (_, first) = check().await;
     fixture.attest("other", PROVENANCE, json!({})).await;
