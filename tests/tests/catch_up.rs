@@ -120,12 +120,17 @@ async fn a_snapshot_that_is_made_far_behind_the_others_is_certified() {
     let away = cluster.leader(&client).await % 3 + 1;
     cluster.kill(away);
     // Each is a checkpoint, and nodes keep the signatures of about a thousand in memory.
-    for n in 0..4_000 {
+    for n in 0..WRITES {
         let put = Transaction::new().put("key", n.to_string()).wait(Wait::Committed);
         client.ledger("default").commit(put).await.unwrap();
     }
     cluster.configure(away, small_logs);
     cluster.start_node(away);
+    // On a busy machine, applying all of them can take longer than a node has to become ready. It only has to make progress.
+    let applied = || http::metrics(cluster.nodes[&away].http, &["quorate_raft_applied_index"]);
+    for index in (0..=WRITES).step_by(200) {
+        clock::wait_until("it applies more entries", || applied().is_some_and(|applied| applied >= index));
+    }
     cluster.wait_ready();
     audit::wait_equal(&cluster, &client).await;
 
