@@ -5,13 +5,13 @@ use std::fs;
 use std::time::Duration;
 
 use quorate_client::{Client, Revision, Transaction};
-use quorate_gate::{Decision, Gate};
+use quorate_gate::Decision;
 use quorate_notary::{
     Artifacts, Claim, Filter, NotarizeOptions, Notary, Retractable, StoredFile, Verdict, store_file,
 };
 use serde_json::{Value, json};
 
-use crate::support::{COMPONENT, DEFAULTS, Fixture, artifact, decide, statement};
+use crate::support::{COMPONENT, DEFAULTS, Fixture, artifact, decide, gate_of, statement};
 
 const PROVENANCE: &str = "https://slsa.dev/provenance/v1";
 const PADDING: usize = 100_000;
@@ -29,10 +29,6 @@ async fn counted<T>(fixture: &Fixture, work: impl Future<Output = T>) -> (T, usi
     let result = work.await;
     tokio::time::resume();
     (result, fixture.cluster.calls() - calls, fixture.cluster.bytes_read() - bytes)
-}
-
-fn gate_of(client: &Client, policy: &str) -> Gate {
-    Gate::new(client, quorate_gate::parse_policy(policy).unwrap(), "default", None)
 }
 
 /// The decision on `app`, and the calls and bytes that it took.

@@ -76,7 +76,7 @@ impl Fixture {
     }
 
     pub(crate) fn gate(&self, policy: &str) -> Gate {
-        Gate::new(&self.client, quorate_gate::parse_policy(policy).unwrap(), "default", None)
+        gate_of(&self.client, policy)
     }
 
     pub(crate) async fn notary_as(&self, principal: &str) -> Notary {
@@ -181,4 +181,8 @@ impl Signer {
         }});
         self.sequencer.submit(Submission::parse(request.to_string().as_bytes()).unwrap()).await.unwrap();
     }
+}
+
+pub(crate) fn gate_of(client: &Client, policy: &str) -> Gate {
+    Gate::new(client, quorate_gate::parse_policy(policy).unwrap(), "default", None)
 }
