@@ -19,7 +19,7 @@ ONLY :=
 .PHONY: help
 help:
 	@awk -F: '/^## / { about = substr($$0, 4); next } about { printf "make %-14s %s\n", $$1, about; about = "" }' Makefile
-	@printf '\nSuites of test-interop: %s\n' '$(sort $(SUITES))'
+	@printf '\nSuites of test-interop: %s\n' '$(GROUPS) $(sort $(SUITES))'
 
 # Building
 
@@ -200,6 +200,7 @@ suite.programs = $(TEST) --no-fail-fast --test cluster -- $(THREADS) $(INTEROP_M
 suite.deploy = tools/deploy-test $(DEBUG)/quorate
 suite.python-build = client/python/check --build
 suite.go-lint = client/go/check --lint
+suite.web-lint = client/web/check --lint
 suite.audit = tools/audit
 suite.operator = deploy/operator/check
 suite.site = tools/build-site --self-test
@@ -212,31 +213,33 @@ suite.slow-scenarios = tests/scenarios/run $(DEBUG)/quorate $(SLOW_SCENARIOS)
 suite.python = client/python/check $(DEBUG)/quorate
 suite.go = client/go/check $(DEBUG)/quorate
 suite.agreement = client/python/check $(DEBUG)/quorate -o python_files=agreement.py -k test_every_interface_agrees
-# It uses the Python package that the suite `python` has installed, if it is there.
+# It uses the Python package that the suite `agreement` has installed, if it is there.
 suite.compat = $(addprefix PYTHON=,$(wildcard $(CARGO_TARGET_DIR)/python/venv/bin/python)) tests/compat/run.sh $(DEBUG)/quorate
 
-# The first two lists run at the same time. The suites that run one test at a time follow, two at once: by then python-build has
-# finished writing to its virtual environment. The last suites use what the others have installed.
+# The first two lists run at the same time. The suites after them use what those have installed, and the long ones run two at once.
 END_TO_END_SUITES := programs deploy
-CPU_BOUND_SUITES := python-build go-lint audit operator site reference
-PAIRED_SUITES := web scenarios slow-scenarios python go
-LAST_SUITES := agreement compat
-SUITES := $(END_TO_END_SUITES) $(CPU_BOUND_SUITES) $(PAIRED_SUITES) $(LAST_SUITES)
+CPU_BOUND_SUITES := python-build go-lint web-lint audit operator site reference
+LATER_SUITES := agreement compat
+LONG_SUITES := web scenarios slow-scenarios python go
+SUITES := $(END_TO_END_SUITES) $(CPU_BOUND_SUITES) $(LATER_SUITES) $(LONG_SUITES)
+# Continuous integration runs these as two jobs, because together with `make test` they exceed its time limit.
+GROUPS := short long
 
-.PHONY: test-interop interop-stages interop-end-to-end interop-cpu-bound scenario-tools compat $(SUITES:%=suite-%)
-## Test the other languages, the browser, outside tools and deployment files; ONLY=SUITE runs one suite
+.PHONY: test-interop interop-stages interop-end-to-end interop-cpu-bound scenario-tools compat $(addprefix suite-,$(GROUPS) $(SUITES))
+## Test the other languages, the browser, outside tools and deployment files; ONLY=SUITE runs one suite or group
 test-interop:
-	$(if $(filter-out $(SUITES),$(ONLY)),$(error there is no such suite; choose from $(sort $(SUITES))))
+	$(if $(filter-out $(GROUPS) $(SUITES),$(ONLY)),$(error there is no such suite; choose from $(GROUPS) $(sort $(SUITES))))
 	@tools/list-skipped $(MAKE) interop-stages
 
 interop-stages: setup-tests build-console
-ifdef ONLY
-	@$(MAKE) -j1 $(ONLY:%=suite-%)
-else
+	@$(MAKE) -j1 $(addprefix suite-,$(or $(ONLY),$(GROUPS)))
+
+suite-short:
 	@$(MAKE) -j interop-end-to-end background-interop-cpu-bound
-	@$(MAKE) -j2 --output-sync=target $(PAIRED_SUITES:%=suite-%)
-	@$(MAKE) -j1 $(LAST_SUITES:%=suite-%)
-endif
+	@$(MAKE) -j1 $(LATER_SUITES:%=suite-%)
+
+suite-long:
+	@$(MAKE) -j2 --output-sync=target $(LONG_SUITES:%=suite-%)
 
 interop-end-to-end:
 	@$(MAKE) -j1 $(END_TO_END_SUITES:%=suite-%)

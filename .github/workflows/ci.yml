@@ -1,4 +1,4 @@
-# Runs `make test` and `make test-interop`. No hosted runner has run this workflow yet; the tests check it with actionlint.
+# Runs `make test` and `make test-interop`, in two jobs. No hosted runner has run this workflow yet; the tests check it with actionlint.
 name: CI
 on:
   push:
@@ -13,6 +13,9 @@ jobs:
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix: {job: [short, long]}
     container:
       image: rust:1.100-bookworm
       # The tests create network namespaces and loop devices.
@@ -29,4 +32,4 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with: {init-shell: none}
       - run: git config --global safe.directory "$PWD" && rustup component add clippy rustfmt
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.job }}
