@@ -11,8 +11,8 @@ use crate::commands::{
     access, advisory, append, apply, attest, audit, authenticate, backup, bench, certificates, checkpoint,
     completions, console, context, delete, doctor, erase, events, evidence, explain, export, gate, gateway,
     get, hardening, health, history, impact, import, init, inspect, ledger, list, login, manual, member,
-    metrics, mirror, notarize, notary, options, plan, policy, put, retract, scan, signer, sigstore, sql,
-    status, trail, tx, untrust, verify, watch, where_used,
+    metrics, mirror, notarize, notary, options, plan, policy, put, release, retract, scan, signer, sigstore,
+    sql, status, trail, tx, untrust, verify, watch, where_used,
 };
 #[cfg(feature = "server")]
 use crate::commands::{dev, join, recover, server};
@@ -137,6 +137,8 @@ group! {
         Unsupport(untrust::Args) => untrust::unsupport,
         #[command(subcommand)]
         Advisory(advisory::Command) => advisory::run,
+        #[command(subcommand)]
+        Release(release::Command) => release::run,
         Retract(retract::Args) => retract::run,
         Inspect(inspect::Args) => inspect::run,
         List(list::Args) => list::run,

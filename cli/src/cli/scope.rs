@@ -78,7 +78,7 @@ pub(super) const USES: &[Uses] = &[
     client(&[LEDGER, SINGLE, MAX_AGE, NO_VERIFY], &["advisory list", "advisory show", "inspect"]),
     client(&[LEDGER, MAX_AGE, AUTHOR], &[
         "advisory exempt", "advisory import", "advisory withdraw", "attest", "gateway", "notarize", "notary migrate",
-        "notary settings", "retract", "sigstore untrust", "unsupport", "untrust",
+        "notary settings", "release publish", "retract", "sigstore untrust", "unsupport", "untrust",
     ]),
     client(&[MAX_AGE, AUTHOR], &[
         "apply", "backup reconcile", "sigstore allow", "sigstore create", "sigstore remove", "sigstore retrust",
@@ -166,7 +166,7 @@ pub(super) const DEPENDENCIES: &[Dependency] = &[
     only(&["tx"], &[AUTHOR, &["author"]], With(&["idempotency-key"])),
     only(&["tx"], &[AUTHOR], Without("author")),
     only(&["verify"], &[TRANSPORT, TIMEOUT, TRUST_STORE, &["archive", "identity"]], With(&["old-policy"])),
-    only(&["verify"], &[MAX_AGE], With(&["receipt"])),
+    only(&["verify"], &[MAX_AGE], With(&["receipt", "verdict"])),
     only(&["verify"], &[SINGLE], With(&["range"])),
     only(&["watch"], &[&["key-as"]], With(&["prefix"])),
 ];

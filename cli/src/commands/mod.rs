@@ -57,6 +57,7 @@ pub(crate) mod policy;
 pub(crate) mod put;
 #[cfg(feature = "server")]
 pub(crate) mod recover;
+pub(crate) mod release;
 pub(crate) mod retract;
 pub(crate) mod scan;
 #[cfg(feature = "server")]

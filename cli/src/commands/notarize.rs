@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_base::time::clock::Stopwatch;
 use quorate_notary::report::Notarization;
-use quorate_notary::{NotarizeOptions, Recorded, Status};
+use quorate_notary::{NotarizeOptions, Recorded, Release, Status};
 
 use crate::args::{ArtifactArgs, Global, RecordArgs};
 use crate::error::{CliError, Exit};
@@ -31,6 +31,7 @@ An SBOM adds to those that were attached earlier. `quorate retract` removes a wr
 
   quorate notarize release.tar.gz --attr build=4711 --signer build@example.org
   quorate notarize dist/ --receipt-dir receipts/
+  quorate notarize dist/ --release shop@2.4.1
   quorate notarize . --exclude .git/ --exclude '*.log'
   quorate notarize git://.@v1.0
   quorate notarize --git v1.0..v1.1
@@ -49,6 +50,10 @@ pub(crate) struct Args {
     /// repeated
     #[arg(long, value_name = "FILE")]
     sbom: Vec<PathBuf>,
+
+    /// Add the artifacts to this release, which `quorate release` approves and withdraws as one
+    #[arg(long, value_name = "PRODUCT@VERSION")]
+    release: Option<Release>,
 
     /// Save a receipt for each artifact in this directory, as SHA256.tlog-proof
     #[arg(long, value_name = "DIR")]
@@ -74,6 +79,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             idempotency_key: None,
             claim: args.record.claim(),
             sboms: args.sbom.clone(),
+            release: args.release.clone(),
             receipt_dir: args.receipt_dir.clone(),
             retrust: args.retrust,
         };

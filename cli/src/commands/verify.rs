@@ -28,6 +28,9 @@ use crate::output::time::{self, rfc3339_secs};
 use crate::output::{Table, notary, text};
 use crate::session::{Session, reading};
 
+mod status;
+mod verdict;
+
 /// Verify a receipt or an exported range offline
 #[derive(Debug, clap::Args)]
 #[command(override_usage = "quorate verify [OPTIONS] --receipt <FILE> [ARTIFACT]
@@ -58,7 +61,7 @@ pub(crate) struct Args {
     artifact: Option<OsString>,
 
     /// Receipt file (.tlog-proof)
-    #[arg(long, value_name = "FILE", required_unless_present = "range")]
+    #[arg(long, value_name = "FILE", required_unless_present_any = ["range", "verdict", "status"])]
     receipt: Option<PathBuf>,
 
     /// Key that the receipt must cover; shows the key's value or its absence
@@ -82,6 +85,12 @@ pub(crate) struct Args {
 
     #[command(flatten)]
     range: RangeArgs,
+
+    #[command(flatten)]
+    verdict: verdict::Args,
+
+    #[command(flatten)]
+    status: status::Args,
 
     #[command(flatten)]
     archive: ArchiveArgs,
@@ -134,6 +143,13 @@ struct ContinuedBy {
 }
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
+    match &args.artifact {
+        Some(artifact) if args.status.status.is_some() => return status::run(global, &args.status, artifact),
+        Some(artifact) if args.verdict.verdict.is_some() => {
+            return verdict::run(global, &args.verdict, &args.membership, artifact);
+        }
+        _ => {}
+    }
     let policy_paths = if args.old_policy.is_empty() { &global.settings()?.policy } else { &args.old_policy };
     let policy = policy_files::load(policy_paths)?;
     let proof = args.range.proof().unwrap_or_else(|| args.receipt().to_owned());

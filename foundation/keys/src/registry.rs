@@ -35,6 +35,7 @@ families! {
     ADVISORY: "_privileged/notary/advisory/" "HASH", "notary", Protected("the ranges that it lifted count again");
     SELECTION: "_privileged/notary/selection" "", "notary", Protected("imports stop following the vulnerabilities that it selected");
     EXCEPTION: "_privileged/notary/exception/" "SHA256/HASH", "notary", Protected("the exception ends");
+    RELEASE: "_privileged/notary/release/" "PRODUCT/VERSION", "notary", Protected("the release is no longer approved");
     SBOM: "sbom/" "SHA256/PART", "notary", Protected(DOCUMENT_LOST);
     ATTESTATION: "attestation/" "SUBJECT/SHA256", "sigstore", Protected("gates refuse the artifact until the attestation is stored again or retracted");
     ATTESTATION_DOCUMENT: "attestation-document/" "SHA256/PART", "sigstore", Protected(DOCUMENT_LOST);
@@ -47,6 +48,7 @@ families! {
     SIGSTORE_SUBTREE: "sigstore/subtree/" "LEVEL/INDEX", "sigstore", Protected(LOG_DAMAGED);
     SIGSTORE_BY_DIGEST: "sigstore/digest/" "DIGEST/LEAF_HASH", "sigstore", Protected(LOG_DAMAGED);
     SIGSTORE_BY_SIGNER: "sigstore/signer/" "HASH/INDEX", "sigstore", Protected(LOG_DAMAGED);
+    RELEASE_STATUS: "status/" "FEED", "status", Routine;
     IMPORT: "_import/" "SOURCE", "import", Protected("the import loses its cursor, and cannot resume");
     EVENT: "events/" "STREAM/ID", "events", Routine;
     EVENT_POSITION: "events.positions/" "STREAM/FILE", "events", Protected("the append loses its position, and cannot resume");

@@ -2,7 +2,7 @@
 
 use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 
-use crate::error::{AdvisoryError, Error, GitError, ImageError, SourceError};
+use crate::error::{AdvisoryError, Error, GitError, ImageError, ReleaseError, SourceError};
 
 impl Diagnose for Error {
     fn diagnose(&self) -> Diagnosis<'_> {
@@ -14,6 +14,7 @@ impl Diagnose for Error {
             Self::Git(error) => error.diagnose(),
             Self::Image(error) => error.diagnose(),
             Self::Advisory(error) => error.diagnose(),
+            Self::Release(error) => error.diagnose(),
             Self::Repository { .. } => Kind::Failed.advise(
                 "name a suite as apt://DIR/dists/SUITE, or a yum repository as yum://DIR; DIR may be an https URL",
             ),
@@ -67,6 +68,25 @@ impl Diagnose for AdvisoryError {
             _ => Kind::Invalid.diagnosis().because("invalid_argument"),
         };
         diagnosis.advise("nothing was changed")
+    }
+}
+
+impl Diagnose for ReleaseError {
+    fn diagnose(&self) -> Diagnosis<'_> {
+        match self {
+            Self::NotAnArtifact(_) => Kind::Invalid.advise("name its file, and attach an SBOM with --sbom"),
+            Self::Withdrawn(release) => Kind::Refused.diagnosis().because("retrust_required").advise(format!(
+                "use another version, or have a notary lift the withdrawal with `quorate notarize {} --retrust`",
+                release.package()
+            )),
+            Self::Empty(release) => Kind::NotFound.advise(format!(
+                "`quorate release list` shows the releases; `quorate notarize FILE --release {release}` adds to this one"
+            )),
+            Self::TooLarge(_) => Kind::Invalid.advise("notarize an archive of the files, or split the product"),
+            Self::ReasonTooLong => Kind::Invalid.advise("shorten it, and link to the details; nothing was changed"),
+            Self::NotApproved(_) => Kind::NotFound.advise("only approved releases are published; `quorate release list` shows them"),
+            Self::Denied(_) => Kind::Refused.diagnosis().because("lift_denied").advise("ask a notary or an administrator"),
+        }
     }
 }
 

@@ -8,6 +8,7 @@ use quorate_core::display::{count, thousands};
 use quorate_core::hash::ParseHashError;
 use quorate_verdict::authorship::AuthorshipError;
 use quorate_verdict::hash_list::HashListError;
+use quorate_verdict::{ApprovedRelease, Release};
 
 use crate::observer::Skipped;
 
@@ -106,6 +107,9 @@ pub enum Error {
     /// A version range, an advisory or an exception cannot be written.
     #[error(transparent)]
     Advisory(#[from] AdvisoryError),
+    /// A release cannot be changed.
+    #[error(transparent)]
+    Release(#[from] ReleaseError),
     /// The stored SBOM no longer has this digest.
     #[error("the SBOM under sbom/{0}/ is not the one that was attached: a part was changed or deleted")]
     SbomChanged(String),
@@ -188,6 +192,33 @@ pub enum AdvisoryError {
     /// An exception would end in the past.
     #[error("an exception must end in the future")]
     Expired,
+}
+
+/// Why a release cannot be changed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ReleaseError {
+    /// A package or a component was to be added to a release.
+    #[error("{0} cannot be part of a release, because it is only the name of a package or a component")]
+    NotAnArtifact(String),
+    /// The release is untrusted or unsupported.
+    #[error("the release {0} is withdrawn")]
+    Withdrawn(Release),
+    /// There is nothing to approve.
+    #[error("the release {0} has no artifacts")]
+    Empty(Release),
+    /// It exceeds [`ApprovedRelease::MAX_DIGESTS`].
+    #[error("the release {0} has more than {max} artifacts", max = thousands(ApprovedRelease::MAX_DIGESTS))]
+    TooLarge(Release),
+    /// It exceeds [`ApprovedRelease::MAX_PUBLIC_REASON`].
+    #[error("a public reason can have at most {} characters", ApprovedRelease::MAX_PUBLIC_REASON)]
+    ReasonTooLong,
+    /// A public reason was given for a release that customers cannot know.
+    #[error("the release {0} is withdrawn, but it has no approval, so the public reason was not stored")]
+    NotApproved(Release),
+    /// The nodes do not let the caller write the approval.
+    #[error("the caller's role cannot approve the release {0}, or give it a public reason")]
+    Denied(Release),
 }
 
 impl AdvisoryError {

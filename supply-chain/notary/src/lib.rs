@@ -28,7 +28,7 @@ pub mod report;
 mod source;
 
 pub use batch::BatchLimit;
-pub use error::{AdvisoryError, Error, GitError, ImageError, SourceError};
+pub use error::{AdvisoryError, Error, GitError, ImageError, ReleaseError, SourceError};
 pub use notary::{
     AdvisoryState, Authentication, Claim, Filter, Finding, Grounds, ImportOptions, Imported, Inspection,
     ListedRecord, Lookup, Migration, NotarizeOptions, Notary, Parts, Provenance, RECORD_RANGES, Reapplied,
@@ -39,9 +39,10 @@ pub use observer::{Notice, Observer, Skipped, Stage};
 pub use quorate_verdict::gate::{Endorsement, Refusal};
 pub use quorate_verdict::rule::{Advisory, AdvisoryChange};
 pub use quorate_verdict::{
-    Artifact, Assessment, Background, Coverage, Dependencies, Doubt, Identity, Kind, Outcome, Package,
-    PackageRange, RangeError, Record, Review, Sbom, SbomError, Size, Status, StoredFile, TrustedRecord,
-    Verdict, authorship, commit, hash_list, rule, shell_word, wrapper,
+    ApprovedRelease, Artifact, Assessment, Background, Coverage, Dependencies, Doubt, Identity,
+    InvalidRelease, Kind, Outcome, Package, PackageRange, RangeError, Record, Release, Review, Sbom,
+    SbomError, Size, Status, StoredFile, TrustedRecord, Verdict, authorship, commit, hash_list, rule,
+    shell_word, wrapper,
 };
 pub use source::{Artifacts, ParsedSbom, Source, Unchecked, identify, other_digests, parse_sbom};
 #[cfg(feature = "images")]

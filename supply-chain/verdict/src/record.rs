@@ -26,6 +26,7 @@ use crate::artifact::{Artifact, Kind, PURL};
 use crate::identity::Identity;
 use crate::package::Package;
 use crate::python_json;
+use crate::release::Release;
 use crate::stored_file::StoredFile;
 
 /// The status that a record assigns to its artifact.
@@ -122,6 +123,8 @@ impl Record {
     pub const REASON: &'static str = "status.reason";
     /// An attribute of a claim: the id of the advisory under which packages are withdrawn.
     pub const ADVISORY: &'static str = "status.advisory";
+    /// Metadata: the [`Release`] that the writer adds the artifact to.
+    pub const RELEASE: &'static str = "quorate.release";
     /// Metadata: the manifest of an image, whose layers the writer has verified.
     pub(crate) const MANIFEST: &'static str = "image.manifest";
     /// Metadata: see [`Record::wrapper_key`].
@@ -251,6 +254,11 @@ impl Record {
         Hash::from_hex(key.as_str()?).ok()
     }
 
+    /// The release that the record names.
+    pub fn release(&self) -> Option<Release> {
+        Release::parse(self.metadata.get(Self::RELEASE)?.as_str()?).ok()
+    }
+
     /// The identities that the record states. They are the writer's claim, so they can only withdraw trust.
     pub fn identities(&self) -> Vec<Identity> {
         let text = |name| self.metadata.get(name)?.as_str();
@@ -258,8 +266,9 @@ impl Record {
         let own = names.find(|package| package.key().to_string() == self.hash);
         let manifest = text(Self::MANIFEST).and_then(|digest| digest.strip_prefix("sha256:"));
         let digests = [self.wrapper_key(), manifest.and_then(|hex| Hash::from_hex(hex).ok())];
+        let release = self.release().map(|release| release.package());
         let packages =
-            [own, text(PURL).and_then(Package::parse)].into_iter().flatten().map(Identity::Package);
+            [own, text(PURL).and_then(Package::parse), release].into_iter().flatten().map(Identity::Package);
         let commit = self.commit_id().and_then(Identity::commit);
         packages.chain(digests.into_iter().flatten().map(Identity::Digest)).chain(commit).collect()
     }

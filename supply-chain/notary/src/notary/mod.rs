@@ -22,6 +22,7 @@ mod people;
 mod provenance;
 mod reapply;
 mod receipts;
+mod releases;
 mod replay;
 mod retract;
 mod review;

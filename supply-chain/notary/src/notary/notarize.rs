@@ -7,13 +7,14 @@ use quorate_client::files::read_list;
 use quorate_core::hash::{Hash, sha256};
 use quorate_keys::registry::SBOM;
 use quorate_verdict::rule::{AdvisoryRange, listing_of};
-use quorate_verdict::{Artifact, Identity, Kind, Record, Status};
+use quorate_verdict::{Artifact, Identity, Kind, Record, Release, Status};
 
 use super::advisories::range_of;
 use super::change::Change;
 use super::handle::Notary;
+use super::lookup::Lookup;
 use super::write::{Operation, Recorded};
-use crate::error::{AdvisoryError, Error};
+use crate::error::{AdvisoryError, Error, ReleaseError};
 use crate::observer::Notice;
 use crate::source::{Artifacts, OTHER_DIGEST_LENGTHS, ParsedSbom, blocking, other_digests, parse_sbom};
 
@@ -56,6 +57,8 @@ pub struct NotarizeOptions {
     /// SBOMs to store in the ledger and attach to every artifact that is not a component; `-` is standard input.
     /// They add to those that were attached earlier.
     pub sboms: Vec<PathBuf>,
+    /// Adds the artifacts to this release, so that its withdrawal stops them. The release must not be withdrawn.
+    pub release: Option<Release>,
     /// A directory in which to save a receipt for each artifact; see [`receipt_file`](crate::receipt_file).
     pub receipt_dir: Option<PathBuf>,
     /// Lifts an untrust or the status unsupported, which is otherwise an error. It needs the right to lift, and does not apply to
@@ -78,14 +81,14 @@ impl Notary {
         let Claim { signer, attributes } = &options.claim;
         let mut artifacts = artifacts.clone();
         let mut with_sbom = attributes.clone();
+        if let Some(release) = &options.release {
+            self.admit_to_release(&artifacts, release).await?;
+            artifacts.add_alias(&Identity::Package(release.package()));
+            with_sbom.push((Record::RELEASE.to_owned(), release.to_string()));
+        }
         if !options.sboms.is_empty() {
             // A refusal must leave no SBOM behind.
-            let change = Change::Record {
-                status: Status::Trusted,
-                encode: &|_, _| Vec::new(),
-                retrust: options.retrust,
-            };
-            self.admit(artifacts.distinct(), &change).await?;
+            self.admit_trust(&artifacts, options.retrust).await?;
             with_sbom.extend(self.attach(&options.sboms, &mut artifacts).await?);
         }
         let digests = other_digests_of(artifacts.distinct()).await?;
@@ -99,6 +102,30 @@ impl Notary {
         let (receipt_dir, idempotency_key) =
             (options.receipt_dir.as_deref(), options.idempotency_key.as_deref());
         self.write(artifacts, Operation { change, receipt_dir, idempotency_key }).await
+    }
+
+    /// Fails if [`Notary::notarize`] would refuse to trust these artifacts.
+    pub(super) async fn admit_trust(&self, artifacts: &Artifacts, retrust: bool) -> Result<(), Error> {
+        let change = Change::Record { status: Status::Trusted, encode: &|_, _| Vec::new(), retrust };
+        self.admit(artifacts.distinct(), &change).await
+    }
+
+    /// Components are refused, because the withdrawal of a release would stop every other product that contains them.
+    pub(super) async fn admit_to_release(
+        &self,
+        artifacts: &Artifacts,
+        release: &Release,
+    ) -> Result<(), Error> {
+        if let Some(name) =
+            artifacts.all().iter().find(|it| matches!(it.kind, Kind::Package | Kind::Component))
+        {
+            return Err(ReleaseError::NotAnArtifact(name.name.clone()).into());
+        }
+        let judgements = Lookup::new(self).quiet().judge(&[release.artifact()]).await?;
+        match judgements.iter().any(|it| it.standing.is_some()) {
+            true => Err(ReleaseError::Withdrawn(release.clone()).into()),
+            false => Ok(()),
+        }
     }
 
     /// Like [`Notary::notarize`], for records that the caller has encoded, as the Python package does for `immudb_wrapper`.

@@ -93,6 +93,13 @@ impl Artifacts {
         (self.all, self.distinct) = (all, distinct);
     }
 
+    pub(crate) fn add_alias(&mut self, alias: &Identity) {
+        self.all
+            .iter_mut()
+            .chain(&mut self.distinct)
+            .for_each(|artifact| artifact.aliases.push(alias.clone()));
+    }
+
     pub(crate) fn notify(&mut self, observer: &dyn Observer, notice: Notice) {
         observer.notice(&notice);
         self.notices.push(notice);

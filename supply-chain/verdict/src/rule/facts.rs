@@ -26,6 +26,7 @@ use super::review::Review;
 use super::slot::Slot;
 use super::view::View;
 use crate::artifact::{Artifact, Kind};
+use crate::release::ApprovedRelease;
 use crate::stored_file::StoredFile;
 use crate::verdict::Verdict;
 
@@ -44,7 +45,7 @@ pub struct Facts {
     ranges: Ranges,
     /// The SHA-256 of each attestation that the index has ever listed, by subject.
     pub(super) attestations: BTreeMap<String, Vec<Hash>>,
-    /// The histories of the keys of that index.
+    /// The histories of the keys of that index, and of the approvals of releases.
     pub(super) references: BTreeMap<String, Vec<Write>>,
     pub(super) files: Files,
     /// The digests of files under other algorithms than SHA-256, in hex, or why they are not known.
@@ -278,6 +279,20 @@ impl Facts {
         self.with_ranges(|ranges, needs| {
             keys.iter().filter_map(|key| ranges.exception(key.clone(), needs)).cloned().collect()
         })
+    }
+
+    /// The approvals under these [keys](crate::Release::key) that are in force.
+    pub fn approved_releases(&self, keys: &[String]) -> Result<Vec<ApprovedRelease>, Needs> {
+        let mut needs = self.needs();
+        needs.keys.extend(keys.iter().filter(|key| !self.references.contains_key(*key)).cloned());
+        // A retraction that cannot be read may cover any approval.
+        let retractions = self.retractions.as_ref().filter(|it| it.unreadable.is_none());
+        let approval = |key: &String| {
+            let write = *retractions?.remaining(self.references.get(key)?).last()?;
+            let Content::Put { value, has_lapsed: false, .. } = &write.content else { return None };
+            ApprovedRelease::read(key, value, write.index)
+        };
+        self.finish(needs, keys.iter().filter_map(approval).collect())
     }
 
     /// Like [`Facts::ranges`], for the advisories whose id `is_wanted`.

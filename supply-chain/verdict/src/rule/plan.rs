@@ -15,6 +15,7 @@ use super::view::{Stored, View};
 use crate::artifact::{Artifact, Kind};
 use crate::identity::Identity;
 use crate::record::Record;
+use crate::release::Release;
 use crate::verdict::{Outcome, Verdict};
 
 /// A reproducible image can get a new index with every build. Beyond this number, the oldest stored aliases of an artifact are
@@ -223,7 +224,8 @@ impl Plan {
             add(&mut known_as, &identity.stored());
         }
         let in_record = self.links(artifact);
-        known_as.retain(|identity| !in_record.contains(identity));
+        // Gates of 0.3.0 and the Go client find a release only here.
+        known_as.retain(|identity| !in_record.contains(identity) || Release::of(identity).is_some());
         let packages = artifact.storable_aliases().filter(|alias| matches!(alias, Identity::Package(_)));
         let limit = packages.count().clamp(MAX_STORED_ALIASES, MAX_STORED_PACKAGES);
         let excess = known_as.len().saturating_sub(limit);
