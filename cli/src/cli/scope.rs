@@ -64,7 +64,8 @@ pub(super) const USES: &[Uses] = &[
     client(&[LEDGER, SINGLE, NO_VERIFY], &["get", "history", "scan"]),
     client(&[LEDGER, NO_VERIFY], &["status", "top"]),
     client(&[LEDGER, SINGLE], &[
-        "audit", "checkpoint", "events", "export", "impact", "mirror", "policy export", "policy publish", "sql", "watch",
+        "audit", "checkpoint", "events", "export", "impact", "mirror", "policy export", "policy publish", "release explain",
+        "release list", "sql", "watch",
     ]),
     client(&[LEDGER], &["access add", "access grant", "access revoke", "console", "gate apt", "gate packages"]),
     client(&[LEDGER, SINGLE, AUTHOR], &["erase", "tx"]),
@@ -78,7 +79,7 @@ pub(super) const USES: &[Uses] = &[
     client(&[LEDGER, SINGLE, MAX_AGE, NO_VERIFY], &["advisory list", "advisory show", "inspect"]),
     client(&[LEDGER, MAX_AGE, AUTHOR], &[
         "advisory exempt", "advisory import", "advisory withdraw", "attest", "gateway", "notarize", "notary migrate",
-        "notary settings", "release publish", "retract", "sigstore untrust", "unsupport", "untrust",
+        "notary settings", "release approve", "release publish", "release withdraw", "retract", "sigstore untrust", "unsupport", "untrust",
     ]),
     client(&[MAX_AGE, AUTHOR], &[
         "apply", "backup reconcile", "sigstore allow", "sigstore create", "sigstore remove", "sigstore retrust",

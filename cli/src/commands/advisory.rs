@@ -1,20 +1,16 @@
 //! `quorate advisory`: imports, lists and lifts advisories, which untrust ranges of package versions.
 
+mod exempt;
 mod import;
 
-use std::ffi::OsString;
-use std::time::Duration;
-
-use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser, TypedValueParser};
-use clap::{ArgGroup, Subcommand};
-use quorate_base::time::clock;
-use quorate_client::Micros;
-use quorate_notary::report::{Exception, Range};
-use quorate_notary::rule::{Justification, StatedRange};
-use quorate_notary::{AdvisoryError, Artifact, Error, Grounds, Kind, Package};
+use clap::Subcommand;
+use clap::builder::NonEmptyStringValueParser;
+use quorate_notary::Package;
+use quorate_notary::report::{Exception, ProductException, Range};
+use quorate_notary::rule::StatedRange;
 use serde::Serialize;
 
-use crate::args::{Global, hash_named, parse_duration, parse_nonzero_duration, parse_until};
+use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::output::listing::Listing;
 use crate::output::{Table, text};
@@ -60,7 +56,7 @@ or if --id names it. Withdrawing a name that --id has selected also ends that se
         #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
         reason: Option<String>,
     },
-    Exempt(ExemptArgs),
+    Exempt(exempt::Args),
 }
 
 pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> {
@@ -71,7 +67,7 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<Exit, CliError> 
         Command::Withdraw { id, reason } => {
             withdraw(session, id, reason.as_deref().unwrap_or_default()).await
         }
-        Command::Exempt(args) => exempt(session, args).await,
+        Command::Exempt(args) => exempt::run(session, args).await,
     })
 }
 
@@ -82,9 +78,48 @@ struct Head<'a> {
     package: Option<&'a str>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 struct Tail {
     exceptions: Vec<Exception>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    product_exceptions: Vec<ProductException>,
+}
+
+impl Tail {
+    async fn read(session: &Session) -> Result<Self, CliError> {
+        let notary = session.notary();
+        Ok(Self {
+            exceptions: notary.exceptions().await?.iter().map(Exception::from).collect(),
+            product_exceptions: notary
+                .product_exceptions()
+                .await?
+                .into_iter()
+                .map(ProductException::from)
+                .collect(),
+        })
+    }
+
+    fn retain_advisories(&mut self, is_wanted: impl Fn(&str) -> bool) {
+        self.exceptions.retain(|it| is_wanted(&it.advisory));
+        self.product_exceptions.retain(|it| is_wanted(&it.advisory));
+    }
+
+    fn tables(&self) -> String {
+        let mut products =
+            Table::new(["ADVISORY", "EXEMPT PRODUCT", "COMPONENTS", "AUTHORS", "UNTIL", "REASON"]);
+        for it in &self.product_exceptions {
+            products.row([
+                &it.advisory,
+                &it.product,
+                &it.components.join(" "),
+                &it.authors.join(" "),
+                &it.expires_at,
+                &it.reason,
+            ]);
+        }
+        let tables = [exception_table(&self.exceptions), products.to_string()];
+        tables.iter().filter(|table| !table.is_empty()).flat_map(|table| ["\n", table.as_str()]).collect()
+    }
 }
 
 /// The documents `advisory` and `advisory_withdrawal`.
@@ -100,7 +135,7 @@ struct Document<'a> {
 async fn list(session: &Session, url: Option<&str>) -> Result<Exit, CliError> {
     let (output, notary, ledger) = (session.output, session.notary(), &session.ledger_name);
     let package = url.map(parse_package).transpose()?;
-    let mut exceptions = notary.exceptions().await?;
+    let mut tail = Tail::read(session).await?;
     let mut listing = Listing::begin(output, "advisories", &Head { ledger, package: url }, "ranges")?;
     let mut table = Table::new(["ADVISORY", "RANGE", "STATUS", "REASON"]);
     let (mut count, mut printed) = (0, Ok(()));
@@ -120,15 +155,14 @@ async fn list(session: &Session, url: Option<&str>) -> Result<Exit, CliError> {
     if let Some(package) = &package {
         let mut ranges = notary.ranges_of(package).await?;
         ranges.retain(|it| it.stated.range.coverage(package).is_covered());
-        exceptions.retain(|exception| ranges.iter().any(|it| it.stated.advisory == exception.advisory));
+        tail.retain_advisories(|id| ranges.iter().any(|it| it.stated.advisory == id));
         print(ranges);
     } else {
         notary.ranges(print).await?;
     }
     printed?;
-    let tail = Tail { exceptions: exceptions.iter().map(Exception::from).collect() };
     if !output.is_document() {
-        output.text(&format!("{table}{}", exception_table(&tail.exceptions)))?;
+        output.text(&format!("{table}{}", tail.tables()))?;
     }
     listing.end(&tail)?;
     let subject = url.map_or_else(String::new, |url| format!(" for {}", text::line(url)));
@@ -138,17 +172,12 @@ async fn list(session: &Session, url: Option<&str>) -> Result<Exit, CliError> {
 
 async fn show(session: &Session, id: &str) -> Result<Exit, CliError> {
     let ranges = Range::distinct(known_ranges(session, id).await?);
-    let exceptions = session.notary().exceptions().await?;
-    let exceptions = exceptions
-        .iter()
-        .filter(|it| ranges.iter().any(|range| range.advisory == it.advisory))
-        .map(Exception::from)
-        .collect();
-    let document =
-        Document { ledger: &session.ledger_name, advisory: id, ranges, tail: Some(Tail { exceptions }) };
+    let mut tail = Tail::read(session).await?;
+    tail.retain_advisories(|id| ranges.iter().any(|range| range.advisory == id));
+    let document = Document { ledger: &session.ledger_name, advisory: id, ranges, tail: Some(tail) };
     session.output.result("advisory", &document, |Document { ledger, ranges, tail, .. }| {
         let in_force = text::count(ranges.iter().filter(|it| it.lifted_at.is_none()).count(), "range");
-        let exceptions = tail.as_ref().map(|it| exception_table(&it.exceptions)).unwrap_or_default();
+        let exceptions = tail.as_ref().map(Tail::tables).unwrap_or_default();
         format!(
             "{} has {in_force} in force in the ledger {ledger}\n\n{}{exceptions}",
             text::line(id),
@@ -229,135 +258,7 @@ fn exception_table(exceptions: &[Exception]) -> String {
             &format!("{}{justification}", it.reason),
         ]);
     }
-    if exceptions.is_empty() { String::new() } else { format!("\n{table}") }
-}
-
-/// Exempt one artifact from one advisory for a limited time, or end such an exception
-#[derive(Debug, clap::Args)]
-#[command(group = ArgGroup::new("when").required(true).args(["until", "duration", "end"]))]
-#[command(override_usage = "\
-quorate advisory exempt [OPTIONS] <ID> <ARTIFACT> --reason <TEXT> --until <TIME>
-       quorate advisory exempt [OPTIONS] <ID> <ARTIFACT> --reason <TEXT> --expires-in <DURATION>
-       quorate advisory exempt [OPTIONS] <ID> <ARTIFACT> --undo")]
-#[command(after_help = "\
-The exception applies to the artifact and to the components in its SBOMs. Other artifacts with the
-same components are still refused. It confers no trust, and overrides neither another advisory nor an
-untrust of one version. It needs the role notary or administrator.
-
-  quorate advisory exempt GHSA-jfh8-c2jp-5v3q app.jar --expires-in 14d --reason 'JNDI is off'
-  quorate advisory exempt CVE-2021-44228 app.jar --expires-in 90d --reason 'JndiLookup is removed' \\
-    --justification vulnerable_code_not_present
-  quorate advisory exempt GHSA-jfh8-c2jp-5v3q app.jar --undo")]
-pub(crate) struct ExemptArgs {
-    /// The ID of the advisory, or an alias such as a CVE
-    #[arg(value_name = "ID")]
-    id: String,
-
-    /// The artifact, in any form that `quorate explain` accepts
-    #[arg(value_name = "ARTIFACT")]
-    artifact: OsString,
-
-    /// When the exception ends: 2026-12-01T09:30:00+01:00, or 2026-12-01 for the end of that day; UTC unless a time zone is given
-    #[arg(long, value_name = "TIME", value_parser = parse_expiry)]
-    until: Option<Micros>,
-
-    /// How long the exception lasts, such as 12h or 14d
-    #[arg(long = "expires-in", value_name = "DURATION", value_parser = parse_nonzero_duration)]
-    duration: Option<Duration>,
-
-    /// End the exception now
-    #[arg(long = "undo", conflicts_with = "reason")]
-    end: bool,
-
-    /// Why the artifact is exempt; `quorate explain` shows it
-    #[arg(long, value_name = "TEXT", required_unless_present = "end", value_parser = NonEmptyStringValueParser::new())]
-    reason: Option<String>,
-
-    /// Why the advisory does not affect the artifact, so that `quorate impact --vex` states not_affected [default: the exception
-    /// only accepts the risk]
-    #[arg(long, value_name = "LABEL", conflicts_with = "end", value_parser = justifications())]
-    justification: Option<Justification>,
-
-    /// Exclude files and subdirectories, as when the directory was notarized; may be repeated
-    #[arg(long, value_name = "NAME")]
-    exclude: Vec<String>,
-}
-
-/// The document `exemption`.
-#[derive(Debug, Serialize)]
-struct Exempted<'a> {
-    ledger: &'a str,
-    advisory: &'a str,
-    exceptions: Vec<Exception>,
-    ended: Vec<String>,
-}
-
-fn justifications() -> impl TypedValueParser<Value = Justification> {
-    PossibleValuesParser::new(Justification::ALL.map(Justification::word)).try_map(Justification::try_from)
-}
-
-/// Other commands read a duration as a time in the past.
-fn parse_expiry(text: &str) -> Result<Micros, &'static str> {
-    let time = parse_until(text).ok().filter(|_| parse_duration(text).is_err());
-    time.ok_or("expected 2026-12-01 or 2026-12-01T09:30:00+01:00; for a duration, use --expires-in")
-}
-
-/// `quorate advisory exempt`: grants and ends an artifact's exception from an advisory.
-async fn exempt(session: &Session, args: &ExemptArgs) -> Result<Exit, CliError> {
-    let artifacts = hash_named(&args.artifact, &args.exclude, session.output).await?;
-    let artifacts = artifacts.distinct();
-    // The platforms of an image are separate artifacts.
-    if artifacts
-        .iter()
-        .any(|it| it.kind == Kind::Component || (artifacts.len() > 1 && it.kind != Kind::Image))
-    {
-        return Err(CliError::usage(
-            "an exception is for one artifact, but this argument stands for several files or components",
-            "name the file, image or dir://PATH that the SBOM is attached to, or one package URL",
-        ));
-    }
-    let (ledger, id) = (&session.ledger_name, text::line(&args.id));
-    let name = text::line(&args.artifact.to_string_lossy());
-    let mut document = Exempted { ledger, advisory: &args.id, exceptions: Vec::new(), ended: Vec::new() };
-    if let Some(reason) = &args.reason {
-        document.exceptions = grant(session, args, artifacts, reason).await?;
-    } else {
-        for artifact in artifacts {
-            if session.notary().end_exception(artifact.sha256, &args.id).await? {
-                document.ended.push(artifact.key());
-            }
-        }
-    }
-    session.output.result("exemption", &document, |document| match document.exceptions.first() {
-        Some(Exception { expires_at, .. }) => {
-            format!("exempted {name} from {id} in the ledger {ledger} until {expires_at}\n")
-        }
-        None if document.ended.is_empty() => {
-            format!("{name} has no exception from {id} in the ledger {ledger}; nothing was changed\n")
-        }
-        None => format!("ended the exception of {name} from {id} in the ledger {ledger}\n"),
-    })
-}
-
-async fn grant(
-    session: &Session,
-    args: &ExemptArgs,
-    artifacts: &[Artifact],
-    reason: &str,
-) -> Result<Vec<Exception>, CliError> {
-    let after = |duration: Duration| clock::now().checked_add(u64::try_from(duration.as_micros()).ok()?);
-    let expires = args.until.or_else(|| after(args.duration?));
-    let expires = expires.ok_or_else(|| {
-        CliError::usage("--expires-in is too long for any clock", "give a duration such as 14d")
-    })?;
-    let grounds = Grounds { reason, justification: args.justification };
-    match session.notary().exempt_all(artifacts, &args.id, expires, grounds).await {
-        Err(error @ Error::Advisory(AdvisoryError::NotCovered { .. })) => Err(CliError::not_found(
-            error,
-            format!("nothing was changed; check that {} is the right ledger", session.ledger_name),
-        )),
-        granted => Ok(granted?.iter().map(Exception::from).collect()),
-    }
+    table.to_string()
 }
 
 #[cfg(test)]
@@ -382,7 +283,7 @@ mod tests {
             ledger: "default",
             advisory: "MAL-1",
             ranges: vec![range],
-            tail: Some(Tail { exceptions: vec![] }),
+            tail: Some(Tail::default()),
         };
         let expected = concat!(
             r#"{"schema": 1,"kind": "advisory","ledger": "default","advisory": "MAL-1","ranges": [{"advisory": "MAL-1","#,
@@ -391,17 +292,5 @@ mod tests {
         );
         assert_eq!(compact("advisory", &document), expected);
         assert!(!compact("advisory_withdrawal", &Document { tail: None, ..document }).contains("exceptions"));
-    }
-
-    #[test]
-    fn the_document_keeps_its_form() {
-        let [advisory, sha256, expires_at, reason, index] = ["MAL-1", "ab", "t", "r", "7"].map(str::to_owned);
-        let exceptions = vec![Exception { advisory, sha256, expires_at, reason, justification: None, index }];
-        let document = Exempted { ledger: "default", advisory: "MAL-1", exceptions, ended: Vec::new() };
-        let expected = concat!(
-            r#"{"schema": 1,"kind": "exemption","ledger": "default","advisory": "MAL-1","exceptions": [{"advisory": "MAL-1","#,
-            r#""sha256": "ab","expires_at": "t","reason": "r","index": "7"}],"ended": []}"#
-        );
-        assert_eq!(compact("exemption", &document), expected);
     }
 }

@@ -6,12 +6,13 @@ use clap::builder::NonEmptyStringValueParser;
 use quorate_base::time::clock;
 use quorate_client::files::write_atomically;
 use quorate_mirror::{Cell, ImpactReport, NoVex, Snapshot, Subject};
+use quorate_notary::ReleaseFilter;
 
 use super::sql::csv_line;
 use crate::args::{Global, OutputFormat};
 use crate::copy::LocalCopy;
 use crate::error::{CliError, Exit};
-use crate::output::impact::{coverage, require_complete, table, warn};
+use crate::output::impact::{coverage, release_table, require_complete, select_product, table, warn};
 use crate::output::{Output, Table, text};
 use crate::session::{Session, online};
 
@@ -23,7 +24,8 @@ mod pods;
 Without a subject, lists what is affected by any untrust or advisory that is in force, or by a
 document that cannot be read. A subject does not have to be untrusted: the column CAUSE shows whether
 it is. A package URL without a version stands for all versions. A component counts at any depth.
-STATUS is the verdict of `quorate authenticate` for the artifact.
+STATUS is the verdict of `quorate authenticate` for the artifact. Each affected release is listed
+with the first later one that is not affected.
 
 The command searches every SBOM through a verified copy of the records of artifacts, so the result is
 complete as of the checkpoint that it names. It also counts the artifacts that have no SBOM. It exits
@@ -34,7 +36,7 @@ if a document that cannot be read may list a subject.
   quorate impact 'pkg:maven/org.apache.logging.log4j/log4j-core@>=2.0,<2.15'
   quorate impact --name openssl
   quorate impact MAL-2026-1 -o csv > affected.csv
-  quorate impact CVE-2021-44228 --vex app.vex.json --vex-author 'Example Ltd'
+  quorate impact CVE-2021-44228 --product shop --vex shop.vex.json --vex-author 'Example Ltd'
   quorate impact --admission https://admission.example:8443")]
 pub(crate) struct Args {
     /// A package URL with a version or a range, a SHA-256 digest, or the ID of an advisory
@@ -44,6 +46,10 @@ pub(crate) struct Args {
     /// Search for the packages of any ecosystem that have this name; may be repeated
     #[arg(long, value_name = "NAME[@VERSION]")]
     name: Vec<String>,
+
+    /// List only the artifacts of this product or release
+    #[arg(long, value_name = "PRODUCT[@VERSION]")]
+    product: Option<ReleaseFilter>,
 
     /// Also write an OpenVEX document about the advisories that cover these artifacts
     #[arg(long, value_name = "FILE")]
@@ -92,6 +98,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         let unmatched: Vec<_> = impact.unmatched.iter().map(|position| &subjects[*position]).collect();
         require_advisories(session, &mut snapshot, &unmatched).await?;
         let mut document = snapshot.report(&session.ledger_name, impact, &unmatched).await?;
+        select_product(&mut document, args.product.as_ref())?;
         // The artifacts are worth printing even if the gateway is down.
         let mut result = Ok(Exit::Done);
         if let Some(gateway) = gateway {
@@ -179,7 +186,8 @@ fn layout(document: &ImpactReport, output: Output) -> String {
     for it in document.pods.iter().flat_map(|pods| &pods.containers) {
         pods.row([&it.namespace, &it.pod, &it.container, &it.image]);
     }
-    let tables = [table(&document.impact.artifacts), pods.to_string()];
+    let tables =
+        [table(&document.impact.artifacts), release_table(&document.impact.releases), pods.to_string()];
     let tables: Vec<_> = tables.into_iter().filter(|table| !table.is_empty()).collect();
     format!("{}{}\n", tables.join("\n"), summary(document, output))
 }

@@ -6,14 +6,14 @@ use quorate_base::time::clock::Stopwatch;
 use quorate_mirror::ImpactReport;
 use quorate_mirror::withdrawal::{Choice, Destination, Withdrawal};
 use quorate_notary::report::{Notarization, WrittenRange};
-use quorate_notary::{Record, Status};
+use quorate_notary::{Claim, Record, Recorded, Status};
 use serde::Serialize;
 
 use super::notarize::{LISTED, describe};
 use crate::args::{ArtifactArgs, Global, RecordArgs};
 use crate::copy::LocalCopy;
 use crate::error::{CliError, Exit};
-use crate::output::impact::{component, coverage, short_digest, warn};
+use crate::output::impact::{component, coverage, release_table, short_digest, warn};
 use crate::output::notary::Timed;
 use crate::output::{Output, Table, text, time};
 use crate::session::{Session, online};
@@ -108,10 +108,40 @@ async fn run(global: &Global, session: &Session, args: &Args, status: Status) ->
             "put that information in --reason",
         ));
     }
-    let to = args.copy.destination(session);
+    let notary = session.notary();
+    let write = async {
+        match status {
+            Status::Untrusted => notary.untrust(&artifacts, &claim).await,
+            _ => notary.unsupport(&artifacts, &claim).await,
+        }
+    };
+    carry_out(
+        session,
+        Request { withdrawal, claim: &claim, dry_run: args.dry_run, copy: &args.copy, watch },
+        write,
+    )
+    .await
+}
+
+/// A withdrawal, as a command has asked for it.
+pub(super) struct Request<'a> {
+    pub(super) withdrawal: Withdrawal,
+    pub(super) claim: &'a Claim,
+    pub(super) dry_run: bool,
+    pub(super) copy: &'a LocalCopy,
+    pub(super) watch: Stopwatch,
+}
+
+/// Checks the ledger, runs `write` unless it is a dry run, and shows what it stops.
+pub(super) async fn carry_out(
+    session: &Session,
+    Request { withdrawal, claim, dry_run, copy, watch }: Request<'_>,
+    write: impl Future<Output = Result<Recorded, quorate_notary::Error>>,
+) -> Result<Exit, CliError> {
+    let to = copy.destination(session);
     let conclusion = require_right_ledger(session, withdrawal.check_ledger(&to)).await?;
-    if args.dry_run {
-        let report = withdrawal.before_write(&to, args.copy.artifacts(session).await?).await?;
+    if dry_run {
+        let report = withdrawal.before_write(&to, copy.artifacts(session).await?).await?;
         session
             .output
             .result("impact", &report, |report| stops(report, "would stop", usize::MAX, session.output))?;
@@ -119,13 +149,9 @@ async fn run(global: &Global, session: &Session, args: &Args, status: Status) ->
         session.output.hint("nothing was written; to record it, leave out --dry-run");
         return conclusion;
     }
-    let notary = session.notary();
-    let recorded = match status {
-        Status::Untrusted => notary.untrust(&artifacts, &claim).await?,
-        _ => notary.unsupport(&artifacts, &claim).await?,
-    };
+    let recorded = write.await?;
     let elapsed = watch.elapsed();
-    let report = Notarization::new(&session.ledger_name, &recorded, &claim, None);
+    let report = Notarization::new(&session.ledger_name, &recorded, claim, None);
     // People see at once that the write has succeeded, whereas a document has to wait for all of its fields.
     if !session.output.is_document() {
         session.output.text(&(describe(&recorded, elapsed, session.output) + &advisories(&report.ranges)))?;
@@ -190,7 +216,8 @@ fn stops(document: &ImpactReport, verb: &str, limit: usize, output: Output) -> S
     let more = if stopped.len() > limit { "; `quorate impact` lists all of them" } else { "" };
     let (count, ledger) = (text::count(stopped.len(), "artifact"), &document.ledger);
     format!(
-        "in the ledger {ledger}, this {verb} {count}{exempt}{more}\n{table}{}\n",
+        "in the ledger {ledger}, this {verb} {count}{exempt}{more}\n{table}{}{}\n",
+        release_table(&document.impact.releases[..limit.min(document.impact.releases.len())]),
         coverage(document, output)
     )
 }

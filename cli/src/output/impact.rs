@@ -1,6 +1,7 @@
 //! Presents what an untrust or an advisory affects.
 
-use quorate_mirror::{Affected, Cause, Finding, Impact, ImpactReport};
+use quorate_mirror::{Affected, AffectedRelease, Cause, Finding, Impact, ImpactReport};
+use quorate_notary::ReleaseFilter;
 
 use super::{Output, Table, text};
 use crate::error::CliError;
@@ -83,6 +84,37 @@ pub(crate) fn table(artifacts: &[Affected]) -> String {
         }
     }
     table.to_string()
+}
+
+/// One row for each release; empty if there is none.
+pub(crate) fn release_table(releases: &[AffectedRelease]) -> String {
+    let mut table = Table::new(["RELEASE", "STATUS", "ARTIFACTS", "FIXED IN"]);
+    for it in releases {
+        table.row([&it.release.to_string(), it.status, &text::thousands(it.artifacts.len()), &fix(it)]);
+    }
+    table.to_string()
+}
+
+pub(crate) fn fix(affected: &AffectedRelease) -> String {
+    match (&affected.fixed_in, affected.fix_approved) {
+        (Some(release), Some(true)) => release.to_string(),
+        (Some(release), _) => format!("{release} (not approved)"),
+        (None, _) => "no known release".to_owned(),
+    }
+}
+
+/// A mistyped name must not look like a product that nothing affects.
+pub(crate) fn select_product(
+    report: &mut ImpactReport,
+    filter: Option<&ReleaseFilter>,
+) -> Result<(), CliError> {
+    match filter.filter(|it| !report.impact.retain(it)) {
+        None => Ok(()),
+        Some(filter) => Err(CliError::not_found(
+            format!("the ledger {} has no release of {filter}", report.ledger),
+            "check --ledger; `quorate release list` shows the releases",
+        )),
+    }
 }
 
 /// Enough to tell two builds with the same name apart.

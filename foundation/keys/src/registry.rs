@@ -35,7 +35,7 @@ families! {
     ADVISORY: "_privileged/notary/advisory/" "HASH", "notary", Protected("the ranges that it lifted count again");
     SELECTION: "_privileged/notary/selection" "", "notary", Protected("imports stop following the vulnerabilities that it selected");
     EXCEPTION: "_privileged/notary/exception/" "SHA256/HASH", "notary", Protected("the exception ends");
-    RELEASE: "_privileged/notary/release/" "PRODUCT/VERSION", "notary", Protected("the release is no longer approved");
+    RELEASE: "_privileged/notary/release/" "HASH/HASH", "notary", Protected("the release loses its approval or its public reason");
     SBOM: "sbom/" "SHA256/PART", "notary", Protected(DOCUMENT_LOST);
     ATTESTATION: "attestation/" "SUBJECT/SHA256", "sigstore", Protected("gates refuse the artifact until the attestation is stored again or retracted");
     ATTESTATION_DOCUMENT: "attestation-document/" "SHA256/PART", "sigstore", Protected(DOCUMENT_LOST);

@@ -45,8 +45,8 @@ pub use cell::Cell;
 pub use database::Server;
 pub use error::Error;
 pub use impact::{
-    Affected, Cause, Container, Effect, Exemption, Finding, Impact, ImpactReport, ListedIn, NoVex, Pods,
-    Preview, Previewed, Subject, SubjectError, Unreadable,
+    Affected, AffectedRelease, Cause, Container, Effect, Exemption, Finding, Impact, ImpactReport, ListedIn,
+    Member, NoVex, Pods, Preview, Previewed, ReleaseState, Subject, SubjectError, Unreadable,
 };
 pub use mirror::{Mirror, Target};
 pub use snapshot::Snapshot;

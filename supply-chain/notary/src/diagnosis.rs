@@ -79,12 +79,15 @@ impl Diagnose for ReleaseError {
                 "use another version, or have a notary lift the withdrawal with `quorate notarize {} --retrust`",
                 release.package()
             )),
-            Self::Empty(release) => Kind::NotFound.advise(format!(
-                "`quorate release list` shows the releases; `quorate notarize FILE --release {release}` adds to this one"
+            Self::NotAMember { release, .. } => Kind::NotFound.advise(format!(
+                "check that these are the files that were built; `quorate release explain {release}` lists them, and \
+                 `quorate notarize FILE --release {release}` adds one"
             )),
-            Self::TooLarge(_) => Kind::Invalid.advise("notarize an archive of the files, or split the product"),
+            Self::ApprovedOtherwise(release) => Kind::Refused.advise(format!(
+                "`quorate release explain {release}` lists them; to change them, add --replace"
+            )),
+            Self::Size => Kind::Invalid.advise("notarize an archive of the files, or split the product"),
             Self::ReasonTooLong => Kind::Invalid.advise("shorten it, and link to the details; nothing was changed"),
-            Self::NotApproved(_) => Kind::NotFound.advise("only approved releases are published; `quorate release list` shows them"),
             Self::Denied(_) => Kind::Refused.diagnosis().because("lift_denied").advise("ask a notary or an administrator"),
         }
     }

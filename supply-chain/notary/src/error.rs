@@ -186,6 +186,11 @@ pub enum AdvisoryError {
         /// The other vulnerability.
         selected: String,
     },
+    /// The exception of a product would apply to nothing.
+    #[error(
+        "the exception of a product needs an author and a component, which is a package URL with one version or none"
+    )]
+    ProductScope,
     /// An exception has no reason.
     #[error("an exception needs a reason")]
     NoReason,
@@ -204,18 +209,23 @@ pub enum ReleaseError {
     /// The release is untrusted or unsupported.
     #[error("the release {0} is withdrawn")]
     Withdrawn(Release),
-    /// There is nothing to approve.
-    #[error("the release {0} has no artifacts")]
-    Empty(Release),
-    /// It exceeds [`ApprovedRelease::MAX_DIGESTS`].
-    #[error("the release {0} has more than {max} artifacts", max = thousands(ApprovedRelease::MAX_DIGESTS))]
-    TooLarge(Release),
+    /// An artifact that is to be approved has no trusted record with that release.
+    #[error("{name} is not notarized as a part of the release {release}, so nothing was approved")]
+    NotAMember {
+        /// The name of the artifact.
+        name: String,
+        /// The release.
+        release: Release,
+    },
+    /// An earlier approval has other digests.
+    #[error("the release {0} is already approved with other artifacts")]
+    ApprovedOtherwise(Release),
+    /// An approval is empty, or exceeds [`ApprovedRelease::MAX_DIGESTS`].
+    #[error("an approval must have between 1 and {} artifacts", thousands(ApprovedRelease::MAX_DIGESTS))]
+    Size,
     /// It exceeds [`ApprovedRelease::MAX_PUBLIC_REASON`].
     #[error("a public reason can have at most {} characters", ApprovedRelease::MAX_PUBLIC_REASON)]
     ReasonTooLong,
-    /// A public reason was given for a release that customers cannot know.
-    #[error("the release {0} is withdrawn, but it has no approval, so the public reason was not stored")]
-    NotApproved(Release),
     /// The nodes do not let the caller write the approval.
     #[error("the caller's role cannot approve the release {0}, or give it a public reason")]
     Denied(Release),

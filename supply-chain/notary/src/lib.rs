@@ -31,17 +31,17 @@ pub use batch::BatchLimit;
 pub use error::{AdvisoryError, Error, GitError, ImageError, ReleaseError, SourceError};
 pub use notary::{
     AdvisoryState, Authentication, Claim, Filter, Finding, Grounds, ImportOptions, Imported, Inspection,
-    ListedRecord, Lookup, Migration, NotarizeOptions, Notary, Parts, Provenance, RECORD_RANGES, Reapplied,
-    Recorded, Records, Requirements, Reservation, Retractable, Retracted, RetractedCounts, RetractionPlan,
-    Withdrawn, awaits_acceptance, fetch_file, receipt_file, store_file,
+    ListedRecord, Lookup, Migration, NotarizeOptions, Notary, Parts, ProductScope, Provenance, RECORD_RANGES,
+    Reapplied, Recorded, Records, Requirements, Reservation, Retractable, Retracted, RetractedCounts,
+    RetractionPlan, Withdrawn, awaits_acceptance, fetch_file, receipt_file, store_file,
 };
 pub use observer::{Notice, Observer, Skipped, Stage};
 pub use quorate_verdict::gate::{Endorsement, Refusal};
 pub use quorate_verdict::rule::{Advisory, AdvisoryChange};
 pub use quorate_verdict::{
     ApprovedRelease, Artifact, Assessment, Background, Coverage, Dependencies, Doubt, Identity,
-    InvalidRelease, Kind, Outcome, Package, PackageRange, RangeError, Record, Release, Review, Sbom,
-    SbomError, Size, Status, StoredFile, TrustedRecord, Verdict, authorship, commit, hash_list, rule,
+    InvalidRelease, Kind, Outcome, Package, PackageRange, RangeError, Record, Release, ReleaseFilter, Review,
+    Sbom, SbomError, Size, Status, StoredFile, TrustedRecord, Verdict, authorship, commit, hash_list, rule,
     shell_word, wrapper,
 };
 pub use source::{Artifacts, ParsedSbom, Source, Unchecked, identify, other_digests, parse_sbom};

@@ -35,7 +35,7 @@ pub use identity::Identity;
 pub use package::{Coverage, Doubt, Package, PackageRange, RangeError};
 pub use predicate::{Predicate, is_of_type};
 pub use record::{Record, Size, Status, Unapproved};
-pub use release::{ApprovedRelease, InvalidRelease, Release};
+pub use release::{ApprovedRelease, InvalidRelease, Release, ReleaseFilter};
 pub use rule::{Assessment, Background, Review, TrustedRecord};
 pub use sbom::{Dependencies, Sbom, SbomError};
 pub use shell::shell_word;

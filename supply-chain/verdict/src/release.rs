@@ -3,10 +3,11 @@
 //! A builder chooses the name, so it is only another identity of an artifact, and can only withdraw trust.
 
 use std::cmp::Ordering;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
-use quorate_core::hash::Hash;
+use quorate_core::hash::{Hash, sha256};
 use quorate_core::position::LogIndex;
 use quorate_keys::Key;
 use quorate_keys::registry::RELEASE;
@@ -27,6 +28,13 @@ pub struct Release {
     version: String,
 }
 
+/// A product, or one release of it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReleaseFilter {
+    product: String,
+    version: Option<String>,
+}
+
 /// A text that names no release or product.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
@@ -44,16 +52,15 @@ pub struct ApprovedRelease {
     pub digests: Vec<Hash>,
     /// What customers are told while it is withdrawn. Escape it before displaying it.
     pub public_reason: Option<String>,
-    /// The transaction that wrote this version of the approval.
+    /// The transaction that fixed the digests.
     pub index: LogIndex,
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct StoredApproval {
+    release: String,
     digests: Vec<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    public_reason: Option<String>,
 }
 
 impl Release {
@@ -97,10 +104,61 @@ impl Release {
         Artifact::from_package(self.package(), Kind::Package)
     }
 
-    /// The key of its approval.
+    /// The key of its approval. A proof of absence shows the neighbouring keys, so they do not spell out names.
     pub fn key(&self) -> Key {
-        RELEASE.key(format!("{}/{}", self.product, self.version))
+        Self::prefix(Some(&self.product)).join(name_hash(&self.to_string()).to_string())
     }
+
+    /// The key of its [public reason](ApprovedRelease::public_reason).
+    pub fn reason_key(&self) -> Key {
+        self.key().join("/reason")
+    }
+
+    /// The prefix of those keys for one product, or for all.
+    pub fn prefix(product: Option<&str>) -> Key {
+        RELEASE.key(product.map(|name| format!("{}/", name_hash(name))).unwrap_or_default())
+    }
+}
+
+impl ReleaseFilter {
+    /// The name of the product.
+    pub fn product(&self) -> &str {
+        &self.product
+    }
+
+    /// Whether it stands for this release.
+    pub fn selects(&self, release: &Release) -> bool {
+        self.product == release.product && self.version.as_ref().is_none_or(|it| *it == release.version)
+    }
+}
+
+impl From<Release> for ReleaseFilter {
+    fn from(Release { product, version }: Release) -> Self {
+        Self { product, version: Some(version) }
+    }
+}
+
+/// Reads `PRODUCT` or `PRODUCT@VERSION`.
+impl FromStr for ReleaseFilter {
+    type Err = InvalidRelease;
+
+    fn from_str(text: &str) -> Result<Self, InvalidRelease> {
+        match part(text) {
+            Some(product) => Ok(Self { product, version: None }),
+            None => Release::parse(text).map(Self::from),
+        }
+    }
+}
+
+impl fmt::Display for ReleaseFilter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.product)?;
+        self.version.iter().try_for_each(|version| write!(f, "@{version}"))
+    }
+}
+
+pub(crate) fn name_hash(name: &str) -> Hash {
+    sha256(&[b"quorate release v1\n", name.as_bytes()])
 }
 
 fn part(text: &str) -> Option<String> {
@@ -154,19 +212,21 @@ impl ApprovedRelease {
     pub const MAX_PUBLIC_REASON: usize = 500;
 
     /// The value that is stored under [`Release::key`].
-    pub fn encode(digests: &[Hash], public_reason: Option<&str>) -> Vec<u8> {
-        let digests = digests.iter().map(Hash::to_string).collect();
-        let stored = StoredApproval { digests, public_reason: public_reason.map(str::to_owned) };
+    pub fn encode(release: &Release, digests: &[Hash]) -> Vec<u8> {
+        let stored = StoredApproval {
+            release: release.to_string(),
+            digests: digests.iter().map(Hash::to_string).collect(),
+        };
         serde_json::to_vec(&stored).expect("an approval contains only strings")
     }
 
-    /// Returns `None` unless the value is an approval, and the key is that of a release.
+    /// Returns `None` unless the value is an approval that belongs under this key. It lacks the public reason.
     pub(crate) fn read(key: &str, value: &[u8], index: LogIndex) -> Option<Self> {
-        let release = Release::parse(&key.strip_prefix(RELEASE.prefix())?.replacen('/', "@", 1)).ok()?;
-        let StoredApproval { digests, public_reason } = serde_json::from_slice(value).ok()?;
-        let mut digests = digests.iter().map(|hex| Hash::from_hex(hex).ok()).collect::<Option<Vec<_>>>()?;
-        digests.sort();
-        (release.key().to_string() == key).then_some(Self { release, digests, public_reason, index })
+        let StoredApproval { release, digests } = serde_json::from_slice(value).ok()?;
+        let release = Release::parse(&release).ok().filter(|it| it.key().to_string() == key)?;
+        let digests: BTreeSet<_> =
+            digests.iter().map(|hex| Hash::from_hex(hex).ok()).collect::<Option<_>>()?;
+        Some(Self { release, digests: Vec::from_iter(digests), public_reason: None, index })
     }
 }
 

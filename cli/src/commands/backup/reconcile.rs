@@ -174,8 +174,8 @@ fn add_ledger(lines: &mut Vec<String>, ledger: &LedgerChanges) {
     add_some(lines, ledger.signers.iter().cloned());
     if ledger.ended_exceptions > 0 {
         lines.push(format!(
-            "  end {} that had been ended or changed",
-            text::count(ledger.ended_exceptions, "exception")
+            "  end {} (exceptions, approvals of releases or public reasons) that had been ended or changed",
+            text::count(ledger.ended_exceptions, "decision")
         ));
     }
     if ledger.lost_documents > 0 {

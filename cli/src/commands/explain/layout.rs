@@ -135,6 +135,7 @@ impl Page {
                 "  exception",
                 &format!("until {}: \"{}\"", seconds(&exception.expires), exception.reason),
             );
+            self.list("  product", exception.product.clone());
             self.list("  justified", exception.justification.map(|it| it.word().to_owned()));
             self.list("  granted", exception.recorded.iter().map(describe));
         }

@@ -19,7 +19,7 @@ use quorate_verdict::authorship::Author;
 use quorate_verdict::gate::Writer;
 use quorate_verdict::rule::{Content, Facts, Needs, ParsedFile, Profile, RecordScan, Write};
 use quorate_verdict::{Artifact, GatePolicy, Identity, Review, StoredFile, Support};
-use quorate_verifier::{Distrust, Entry, HistoryEntry, KeyState, author_of};
+use quorate_verifier::{Distrust, Entry, HistoryEntry, KeyState};
 use serde_json::Value;
 
 use crate::exchange::{Exchange, Outcome, Stop};
@@ -250,11 +250,9 @@ impl Lookup {
                 let read = reads::proven_transaction(exchange, *index, false)?;
                 let included = read.proven.transaction(*index)?;
                 let missing = Distrust::Missing { part: "the metadata of the transaction" };
-                self.facts.add_transaction(
-                    *index,
-                    author_of(included),
-                    included.unmarked_authority().ok_or(missing)?,
-                );
+                let unmarked = included.unmarked_authority().ok_or(missing)?;
+                let author = included.meta().and_then(|meta| Author::read(meta, unmarked));
+                self.facts.add_transaction(*index, author, unmarked);
                 Ok((true, read.checkpoint))
             }
             Read::Writer { index, signed } => {

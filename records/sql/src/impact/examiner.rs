@@ -5,8 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_client::Hash;
-use quorate_notary::rule::{Contents, Document, Facts, FileContent, Needs, ParsedFile, Profile, Slot};
-use quorate_notary::{Artifact, Kind, StoredFile};
+use quorate_notary::rule::{
+    Contents, Document, Facts, FileContent, Needs, ParsedFile, ProductException, Profile, Slot,
+};
+use quorate_notary::{Artifact, Kind, Release, StoredFile};
 
 use super::nesting::{Components, Reach, name_of, sboms};
 use super::reader::Histories;
@@ -83,8 +85,17 @@ impl<'a> Examiner<'a> {
         let mut seen = BTreeSet::new();
         for profile in profiles {
             let listings: Vec<_> = sboms(profile).map(|name| self.listing(&name)).collect();
-            let is_exempted =
-                profile.review.artifact.content_digests().any(|it| self.survey.exempted.contains(&it));
+            let products = profile
+                .identities
+                .iter()
+                .filter_map(Release::of)
+                .map(|it| ProductException::subject(it.product()));
+            let is_exempted = profile
+                .review
+                .artifact
+                .content_digests()
+                .chain(products)
+                .any(|it| self.survey.exempted.contains(&it));
             if is_exempted || listings.iter().flatten().any(|id| components[id].has_documents()) {
                 particular.push(profile);
             } else if listings.iter().all(|listing| seen.contains(listing)) {
@@ -121,7 +132,10 @@ impl<'a> Examiner<'a> {
         self.outlines[sbom].listed.iter().map(|entry| entry.id).collect()
     }
 
-    async fn complete<T>(&mut self, conclude: impl Fn(&Facts) -> Result<T, Needs>) -> Result<T, Error> {
+    pub(super) async fn complete<T>(
+        &mut self,
+        conclude: impl Fn(&Facts) -> Result<T, Needs>,
+    ) -> Result<T, Error> {
         loop {
             // This cheap question asks for the transactions that histories are waiting for, which saves a round.
             let Needs { keys, subjects, files, transactions, .. } =

@@ -6,10 +6,11 @@ use quorate_base::time::rfc3339;
 use quorate_client::Hash;
 use quorate_keys::registry::ATTESTATION;
 use quorate_notary::rule::{Contents, Document, Exception, Profile, RangeMatch};
-use quorate_notary::{Assessment, Identity, Kind, Review, Verdict};
+use quorate_notary::{Assessment, Identity, Kind, Release, Review, Verdict};
 use quorate_verdict::{Enforcement, Rule};
 
 use super::nesting::{Components, name_of, sboms};
+use super::releases::{Releases, affected_releases};
 use super::report::{Affected, Cause, Exemption, Finding, Impact, ListedIn, Unreadable};
 use super::status::DefaultGate;
 use super::subject::{Match, Selection};
@@ -28,6 +29,7 @@ pub(super) struct Tally<'a> {
     selection: &'a Selection<'a>,
     gate: &'a DefaultGate,
     impact: Impact,
+    pub(super) releases: Releases,
     searched: BTreeSet<String>,
     with_sbom: BTreeSet<Hash>,
     /// The digests whose attestations belong to an artifact that was counted.
@@ -35,14 +37,14 @@ pub(super) struct Tally<'a> {
 }
 
 impl<'a> Tally<'a> {
-    pub(super) fn new(selection: &'a Selection<'a>, gate: &'a DefaultGate) -> Self {
+    pub(super) fn new(selection: &'a Selection<'a>, gate: &'a DefaultGate, releases: Releases) -> Self {
         let impact = Impact {
             unmatched: (0..selection.subjects.len()).collect(),
             awaits_acceptance: gate.is_restore_pending,
             ..Impact::default()
         };
         let (searched, with_sbom, subjects) = Default::default();
-        Self { selection, gate, impact, searched, with_sbom, subjects }
+        Self { selection, gate, impact, releases, searched, with_sbom, subjects }
     }
 
     pub(super) fn has_subject(&self, subject: &str) -> bool {
@@ -72,6 +74,12 @@ impl<'a> Tally<'a> {
             }));
         }
         let decision = self.gate.decide(profile);
+        // A lifted withdrawal leaves a record of the release itself.
+        if summary.is_some_and(|it| !it.kind.as_deref().is_some_and(is_package)) {
+            let key = profile.review.artifact.sha256;
+            let labels = profile.identities.iter().filter_map(Release::of).collect();
+            self.releases.add(key, name.as_deref(), labels, &decision, self.with_sbom.contains(&key));
+        }
         if let Some(matched) = self.selection.find(profile) {
             findings.insert(0, self.finding(&profile.review, &matched, decision.verdict()));
         }
@@ -161,7 +169,7 @@ impl<'a> Tally<'a> {
     }
 
     pub(super) fn finish(self, survey: &Survey) -> Impact {
-        let Self { mut impact, searched, with_sbom, .. } = self;
+        let Self { mut impact, releases, searched, with_sbom, .. } = self;
         let can_have_sbom =
             |it: &Summary| it.was_notarized && it.is_present && !it.kind.as_deref().is_some_and(is_package);
         impact.without_sbom =
@@ -169,6 +177,8 @@ impl<'a> Tally<'a> {
         impact.searched = searched.len();
         impact.artifacts.sort_by(|one, other| (&one.name, &one.digest).cmp(&(&other.name, &other.digest)));
         impact.unreadable.sort();
+        impact.all_releases = releases.finish();
+        impact.releases = affected_releases(&impact.all_releases, &impact.artifacts);
         impact
     }
 }
@@ -201,6 +211,7 @@ fn of_range(RangeMatch { stated, index, package, doubt, names, exception, .. }: 
         expires: rfc3339(it.expires),
         reason: it.reason.clone(),
         justification: it.justification,
+        product: it.product.clone(),
         digests: [it.artifact.to_string()].into_iter().chain(it.manifests.iter().cloned()).collect(),
         index: it.index.get(),
     };

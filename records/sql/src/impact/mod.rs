@@ -15,6 +15,7 @@ mod nesting;
 mod pods;
 mod preview;
 mod reader;
+mod releases;
 mod report;
 mod search;
 mod status;
@@ -26,6 +27,8 @@ pub use document::ImpactReport;
 pub(crate) use findings::is_package;
 pub use pods::{Container, Pods};
 pub use preview::{Effect, Preview, Previewed};
-pub use report::{Affected, Cause, Exemption, Finding, Impact, ListedIn, Unreadable};
+pub use report::{
+    Affected, AffectedRelease, Cause, Exemption, Finding, Impact, ListedIn, Member, ReleaseState, Unreadable,
+};
 pub use subject::{Subject, SubjectError};
 pub use vex::NoVex;

@@ -7,6 +7,7 @@ use quorate_base::time::clock;
 use quorate_client::{Authority, LogIndex, Mark, Revision};
 use quorate_core::seal::is_amendment;
 use quorate_keys::registry::{ATTESTATION, DIGEST_ALIAS};
+use quorate_notary::authorship::Author;
 use quorate_notary::rule::{Content, Facts, Write};
 
 use crate::cell::Cell;
@@ -129,17 +130,18 @@ impl<'a> Histories<'a> {
         let mut authors = BTreeMap::new();
         for indexes in Vec::from_iter(indexes).chunks(KEYS_PER_QUERY) {
             let list = indexes.iter().map(|index| index.get().to_string()).collect::<Vec<_>>().join(",");
-            let query = format!("SELECT log_index, author, meta_salt FROM log WHERE log_index IN ({list})");
+            let query = format!("SELECT log_index, meta, meta_salt FROM log WHERE log_index IN ({list})");
             let parse = |row: &Row| {
-                let (index, author) = (LogIndex::new(row[0].as_u64()?), row[1].as_str().map(str::to_owned));
-                Some((index, (author, unmarked(&row[2])?)))
+                let authority = unmarked(&row[2])?;
+                let author = row[1].as_bytes().and_then(|meta| Author::read(meta, authority));
+                Some((LogIndex::new(row[0].as_u64()?), (author, authority)))
             };
             let mut found: BTreeMap<_, _> =
                 self.database.rows(&query, &[]).await?.iter().filter_map(parse).collect();
             for index in indexes {
                 let (author, authority) = found.remove(index).ok_or_else(|| incomplete("log"))?;
-                facts.add_transaction(*index, author.clone(), authority);
-                authors.insert(*index, author);
+                authors.insert(*index, author.as_ref().map(|it| it.name().to_owned()));
+                facts.add_transaction(*index, author, authority);
             }
         }
         Ok(authors)

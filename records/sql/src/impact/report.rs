@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use quorate_core::report::text;
 use quorate_notary::rule::{Concern, Justification};
+use quorate_notary::{Release, ReleaseFilter};
 use serde::Serialize;
 
 /// What some subjects affect, as of the checkpoint of the [`Snapshot`](crate::Snapshot).
@@ -14,6 +15,12 @@ use serde::Serialize;
 pub struct Impact {
     /// The affected artifacts, sorted by name.
     pub artifacts: Vec<Affected>,
+    /// The releases of those artifacts, by product and from the oldest version.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub releases: Vec<AffectedRelease>,
+    /// Every release in the ledger, in the same order.
+    #[serde(skip)]
+    pub all_releases: Vec<ReleaseState>,
     /// The documents that could not be searched. They may list a subject, and gates refuse their artifacts.
     pub unreadable: Vec<Unreadable>,
     /// The number of SBOMs that were searched.
@@ -27,6 +34,83 @@ pub struct Impact {
     /// The positions of the subjects that affect nothing.
     #[serde(skip)]
     pub unmatched: BTreeSet<usize>,
+}
+
+impl Impact {
+    /// Keeps only what concerns a product or a release, and returns whether the ledger has it.
+    pub fn retain(&mut self, filter: &ReleaseFilter) -> bool {
+        self.all_releases.retain(|it| filter.selects(&it.release));
+        self.releases.retain(|it| filter.selects(&it.release));
+        let digests: BTreeSet<_> =
+            self.all_releases.iter().flat_map(|it| &it.artifacts).map(|it| &it.digest).collect();
+        self.artifacts.retain(|it| digests.contains(&it.digest));
+        self.unreadable.retain(|it| digests.contains(&it.digest));
+        !self.all_releases.is_empty()
+    }
+}
+
+/// A release, and the verdicts on its artifacts under the default policy.
+#[derive(Debug, Clone, Serialize)]
+#[non_exhaustive]
+pub struct ReleaseState {
+    /// Its name.
+    pub release: Release,
+    /// [`ReleaseState::WITHDRAWN`], or else the most severe verdict on an artifact.
+    pub status: &'static str,
+    /// Whether it is withdrawn, or any artifact is refused.
+    pub stopped: bool,
+    /// Whether a notary has fixed its digests.
+    pub approved: bool,
+    /// What customers are told, if it is withdrawn.
+    pub public_reason: Option<String>,
+    /// Its artifacts, sorted by name.
+    pub artifacts: Vec<Member>,
+}
+
+impl ReleaseState {
+    /// The status of a release that is itself untrusted or unsupported.
+    pub const WITHDRAWN: &'static str = "withdrawn";
+}
+
+/// An artifact of a release.
+#[derive(Debug, Clone, Serialize)]
+#[non_exhaustive]
+pub struct Member {
+    /// The name in its record.
+    pub name: Option<String>,
+    /// The key of its record, in hex.
+    pub digest: String,
+    /// Its verdict.
+    pub status: &'static str,
+    /// Whether it is refused.
+    pub stopped: bool,
+    /// The most severe reason for that.
+    pub reason: Option<String>,
+    /// Whether the approval of the release lists it.
+    pub approved: bool,
+    /// Whether anything is known about its components.
+    pub has_sbom: bool,
+}
+
+/// A release that has an affected artifact.
+#[derive(Debug, Clone, Serialize)]
+#[non_exhaustive]
+pub struct AffectedRelease {
+    /// Its name.
+    pub release: Release,
+    /// As [`ReleaseState::status`], for whatever reason.
+    pub status: &'static str,
+    /// As [`ReleaseState::stopped`].
+    pub stopped: bool,
+    /// The digests of the affected artifacts, in hex.
+    pub artifacts: Vec<String>,
+    /// The advisories and the untrusted identities that count against them.
+    pub causes: Vec<String>,
+    /// The first later release that is neither affected nor stopped, and that is approved if any of those is. If a component is
+    /// affected, it must also have an SBOM.
+    pub fixed_in: Option<Release>,
+    /// Whether that release is approved.
+    pub fix_approved: Option<bool>,
 }
 
 /// An artifact that is a subject, or contains one at any depth.
@@ -135,6 +219,9 @@ pub struct Exemption {
     /// Why the advisory does not affect the artifact, if its author has said so.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub justification: Option<Justification>,
+    /// The product for which it was granted, unless it is for the artifact itself.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub product: Option<String>,
     /// The digest of the artifact for which it was granted, and the manifests that its author hashed, in hex.
     #[serde(skip)]
     pub digests: Vec<String>,

@@ -12,6 +12,7 @@ use super::examiner::Examiner;
 use super::findings::{Examined, Tally};
 use super::nesting::{Component, Components, Reach, sboms};
 use super::reader::{Histories, has_prefix};
+use super::releases::Releases;
 use super::report::Impact;
 use super::status::DefaultGate;
 use super::subject::{Selection, Subject};
@@ -93,13 +94,15 @@ impl Snapshot {
         let mut components: Components = profiles
             .filter_map(|(id, profile)| Some((id, Component::new(&profile, selection, &gate)?)))
             .collect();
-        let mut tally = Tally::new(selection, &gate);
+        let mut tally = Tally::new(selection, &gate, Releases::read(&mut examiner, &survey).await?);
         let mut artifacts = find_artifacts(&mut examiner, &survey, &terms, &mut tally).await?;
 
         let reach = Reach::new(&examiner.outlines, &components);
         examiner.list_components(&components, &reach)?;
         let is_incomplete = |profile: &Profile| {
-            let is_wanted = selection.subjects.is_empty() || selection.find(profile).is_some();
+            let is_wanted = selection.subjects.is_empty()
+                || tally.releases.may_contain(&profile.review.artifact.sha256)
+                || selection.find(profile).is_some();
             let documents = if is_wanted { &reach.decisive } else { &reach.reported };
             sboms(profile).any(|name| documents.contains(&name))
         };
@@ -117,7 +120,7 @@ impl Snapshot {
     }
 }
 
-/// The artifacts that have a document or one of these terms, each with its own documents but without their components.
+/// The artifacts that have a document, a release or one of these terms, each with its own documents but without their components.
 async fn find_artifacts<'a>(
     examiner: &mut Examiner<'_>,
     survey: &'a Survey,
@@ -125,8 +128,8 @@ async fn find_artifacts<'a>(
     tally: &mut Tally<'_>,
 ) -> Result<Vec<Examined<'a>>, Error> {
     // The untrust of an image's manifest has a record too, and must not stand for the image a second time.
-    let notarized =
-        survey.records.iter().filter(|(key, it)| it.was_notarized && terms.contains(&Term::of_hash(**key)));
+    let is_wanted = |key: &Hash| terms.contains(&Term::of_hash(*key)) || tally.releases.may_contain(key);
+    let notarized = survey.records.iter().filter(|(key, it)| it.was_notarized && is_wanted(key));
     let notarized: Vec<_> = notarized.map(|(key, summary)| survey.artifact(*key, summary)).collect();
     let mut found = Vec::new();
     for profile in examiner.examine(&notarized).await? {

@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_client::Hash;
 use quorate_keys::registry::{
-    ATTESTATION, ATTESTATION_DOCUMENT, DIGEST_ALIAS, EXCEPTION, NAME_ALIAS, RETRACTIONS, SBOM,
+    ATTESTATION, ATTESTATION_DOCUMENT, DIGEST_ALIAS, EXCEPTION, NAME_ALIAS, RELEASE, RETRACTIONS, SBOM,
 };
 use quorate_notary::rule::{Content, Retraction, Retractions, Slot, Write};
-use quorate_notary::{Artifact, Identity, Kind, Package, RECORD_RANGES, Record, Status};
+use quorate_notary::{Artifact, Identity, Kind, Package, RECORD_RANGES, Record, Release, Status};
 use serde::Deserialize;
 
 use super::reader::{Histories, has_prefix};
@@ -29,8 +29,10 @@ pub(super) struct Survey {
     pub(super) documented: BTreeSet<Term>,
     /// The keys of the records that may be withdrawn.
     pub(super) withdrawals: Vec<Hash>,
-    /// The digests for which an exception was ever granted.
+    /// The digests and [products](quorate_notary::rule::ProductException::subject) for which an exception was ever granted.
     pub(super) exempted: BTreeSet<Hash>,
+    /// The keys of the approvals and public reasons of releases.
+    pub(super) release_keys: Vec<String>,
     /// The documents of which a part has expired.
     pub(super) expired: BTreeSet<String>,
     /// For the term of an identity, the terms of the keys that list it.
@@ -97,6 +99,9 @@ impl Survey {
         let artifact =
             |key: &str| Hash::from_hex(key.strip_prefix(EXCEPTION.prefix())?.split('/').next()?).ok();
         histories.keys(EXCEPTION.prefix(), |key| survey.exempted.extend(artifact(key))).await?;
+        histories.keys(RELEASE.prefix(), |key| survey.release_keys.push(key.to_owned())).await?;
+        survey.release_keys.sort();
+        survey.release_keys.dedup();
         for family in [SBOM, ATTESTATION_DOCUMENT] {
             let parts = histories.expired(family.prefix()).await?;
             survey.expired.extend(parts.iter().filter_map(|key| document_of(key)).map(str::to_owned));
@@ -130,6 +135,12 @@ impl Survey {
     pub(super) fn packages(&self) -> impl Iterator<Item = &Package> {
         let links = self.records.values().filter(|it| it.was_notarized).flat_map(|it| &it.links);
         links.filter_map(|link| if let Identity::Package(package) = link { Some(package) } else { None })
+    }
+
+    /// Each notarized artifact, with each release that one of its records names.
+    pub(super) fn labels(&self) -> impl Iterator<Item = (Hash, Release)> {
+        let notarized = self.records.iter().filter(|(_, it)| it.was_notarized);
+        notarized.flat_map(|(key, it)| it.links.iter().filter_map(Release::of).map(|release| (*key, release)))
     }
 
     fn add_record(&mut self, key: &str, write: &Write, may_approve: bool) {

@@ -128,6 +128,7 @@ impl Context<'_> {
             expires: rfc3339(it.expires),
             reason: it.reason.clone(),
             justification: it.justification,
+            product: it.product.clone(),
             recorded: self.authors.of(it.index),
         };
         Advisory {

@@ -106,6 +106,8 @@ pub struct Exemption {
     pub reason: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub justification: Option<Justification>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub product: Option<String>,
     pub recorded: Option<Authorship>,
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_client::{Hash, Micros, Precondition, PutOptions, Query, Transaction};
 use quorate_keys::registry::{ADVISORY, EXCEPTION};
-use quorate_verdict::rule::{Exception, Facts, Justification, StoredException};
+use quorate_verdict::rule::{Exception, Facts, Justification, Needs, StoredException};
 use quorate_verdict::{Artifact, Kind, Record};
 
 use super::advisories::encode;
@@ -38,12 +38,7 @@ impl Notary {
         grounds: impl Into<Grounds<'_>>,
     ) -> Result<Vec<Exception>, Error> {
         let Grounds { reason, justification } = grounds.into();
-        if reason.trim().is_empty() {
-            return Err(AdvisoryError::NoReason.into());
-        }
-        if expires <= quorate_base::time::clock::now() {
-            return Err(AdvisoryError::Expired.into());
-        }
+        check_terms(expires, reason)?;
         let mut lookup = Lookup::new(self).quiet();
         let ids = covering(&mut lookup, artifact, name).await?;
         let keys: Vec<_> = ids.iter().map(|id| Exception::key(artifact.sha256, id).to_string()).collect();
@@ -70,6 +65,7 @@ impl Notary {
         let (index, artifact) = (self.commit_lift(transaction, name).await?.index, artifact.sha256);
         let exception = |advisory| Exception {
             artifact,
+            product: None,
             advisory,
             expires,
             reason: reason.to_owned(),
@@ -122,22 +118,43 @@ impl Notary {
         Ok(exists)
     }
 
-    /// The exceptions that are in force.
+    /// The exceptions of artifacts that are in force.
     pub async fn exceptions(&self) -> Result<Vec<Exception>, Error> {
+        self.scan_exceptions(Facts::exceptions).await
+    }
+
+    pub(super) async fn scan_exceptions<T>(
+        &self,
+        read: fn(&Facts, &[String]) -> Result<Vec<T>, Needs>,
+    ) -> Result<Vec<T>, Error> {
         let mut scan =
             self.ledger.scan(Query::Prefix(EXCEPTION.prefix().into()), self.read_options).page_size(PAGE);
         let mut exceptions = Vec::new();
         while let Some(page) = scan.next_page().await? {
             let mut lookup = Lookup::new(self).quiet();
             let keys = lookup.add_scanned(page).await?;
-            exceptions.extend(lookup.complete(|facts| facts.exceptions(&keys)).await?);
+            exceptions.extend(lookup.complete(|facts| read(facts, &keys)).await?);
         }
         Ok(exceptions)
     }
 }
 
+pub(super) fn check_terms(expires: Micros, reason: &str) -> Result<(), AdvisoryError> {
+    if reason.trim().is_empty() {
+        return Err(AdvisoryError::NoReason);
+    }
+    if expires <= quorate_base::time::clock::now() {
+        return Err(AdvisoryError::Expired);
+    }
+    Ok(())
+}
+
 /// The ids of the advisories with this name that cover an artifact. There is at least one.
-async fn covering(lookup: &mut Lookup, artifact: &Artifact, name: &str) -> Result<BTreeSet<String>, Error> {
+pub(super) async fn covering(
+    lookup: &mut Lookup,
+    artifact: &Artifact,
+    name: &str,
+) -> Result<BTreeSet<String>, Error> {
     let reviews = lookup.review(std::slice::from_ref(artifact)).await?;
     let profiles = lookup.examine(&reviews).await?;
     let selected = lookup.complete(Facts::selected).await?;

@@ -286,7 +286,7 @@ impl Lookup {
 
     fn add_provenances(&mut self, provenances: Provenances) {
         for (index, provenance) in provenances {
-            self.facts.add_transaction(index, provenance.name.clone(), provenance.unmarked);
+            self.facts.add_transaction(index, provenance.author.clone(), provenance.unmarked);
             self.provenances.insert(index, provenance);
         }
     }

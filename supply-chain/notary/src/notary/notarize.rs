@@ -88,7 +88,12 @@ impl Notary {
         }
         if !options.sboms.is_empty() {
             // A refusal must leave no SBOM behind.
-            self.admit_trust(&artifacts, options.retrust).await?;
+            let change = Change::Record {
+                status: Status::Trusted,
+                encode: &|_, _| Vec::new(),
+                retrust: options.retrust,
+            };
+            self.admit(artifacts.distinct(), &change).await?;
             with_sbom.extend(self.attach(&options.sboms, &mut artifacts).await?);
         }
         let digests = other_digests_of(artifacts.distinct()).await?;
@@ -102,12 +107,6 @@ impl Notary {
         let (receipt_dir, idempotency_key) =
             (options.receipt_dir.as_deref(), options.idempotency_key.as_deref());
         self.write(artifacts, Operation { change, receipt_dir, idempotency_key }).await
-    }
-
-    /// Fails if [`Notary::notarize`] would refuse to trust these artifacts.
-    pub(super) async fn admit_trust(&self, artifacts: &Artifacts, retrust: bool) -> Result<(), Error> {
-        let change = Change::Record { status: Status::Trusted, encode: &|_, _| Vec::new(), retrust };
-        self.admit(artifacts.distinct(), &change).await
     }
 
     /// Components are refused, because the withdrawal of a release would stop every other product that contains them.

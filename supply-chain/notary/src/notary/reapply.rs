@@ -31,7 +31,7 @@ pub struct Reapplied {
     pub unapproved: Vec<Hash>,
     /// The version ranges that are in force again.
     pub ranges: Vec<AdvisoryRange>,
-    /// The number of exceptions that are ended, because the lost history had ended or changed them.
+    /// The number of exceptions, approvals of releases and public reasons that are ended, because the lost history had ended or changed them.
     pub ended_exceptions: usize,
     /// What cannot be reapplied without the risk of conferring trust. Each is a sentence for the administrator.
     pub manual: Vec<String>,

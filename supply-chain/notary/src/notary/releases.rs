@@ -1,14 +1,15 @@
 //! Approves, withdraws and reads releases.
 
-use quorate_client::{Hash, Precondition, PutOptions, Query, Revision, Transaction};
-use quorate_keys::registry::RELEASE;
-use quorate_verdict::{ApprovedRelease, Artifact, Record, Release};
+use quorate_client::{Bytes, Hash, Precondition, PutOptions, Query, Transaction};
+use quorate_keys::Key;
+use quorate_verdict::{ApprovedRelease, Release};
 
 use super::handle::Notary;
 use super::lookup::Lookup;
 use super::notarize::{Claim, NotarizeOptions};
 use super::write::Recorded;
 use crate::error::{Error, ReleaseError};
+use crate::source::Artifacts;
 
 /// An approval can have several MiB.
 const APPROVALS_IN_PAGE: u32 = 100;
@@ -16,11 +17,9 @@ const APPROVALS_IN_PAGE: u32 = 100;
 impl Notary {
     /// The approved releases of a product, or of all products, oldest version first. They may have been withdrawn since.
     pub async fn approved_releases(&self, product: Option<&str>) -> Result<Vec<ApprovedRelease>, Error> {
-        let prefix = RELEASE.key(product.map(|it| format!("{it}/")).unwrap_or_default());
         let notary = self.for_verdicts();
-        // A deletion may be retracted.
-        let scan = notary.ledger.scan(Query::Prefix(prefix.into()), self.read_options).with_absent();
-        let mut scan = scan.page_size(APPROVALS_IN_PAGE);
+        let query = Query::Prefix(Release::prefix(product).into());
+        let mut scan = notary.ledger.scan(query, self.read_options).page_size(APPROVALS_IN_PAGE);
         let mut approved = Vec::new();
         while let Some(page) = scan.next_page().await? {
             let mut lookup = Lookup::new(&notary).quiet();
@@ -31,36 +30,52 @@ impl Notary {
         Ok(approved)
     }
 
-    /// Fixes the digests of a release, replacing an earlier approval, and notarizes each of them in the caller's name. It needs the
-    /// right to lift, and fails if the release or one of the artifacts is withdrawn.
+    /// Notarizes the artifacts of a release in the caller's name, and fixes their digests. It needs the right to lift.
+    ///
+    /// The caller names the artifacts, because any builder can add one to the release. Without `replace`, they must be those of an
+    /// earlier approval, if there is one.
     pub async fn approve_release(
         &self,
         release: &Release,
-        digests: &[Hash],
+        artifacts: &Artifacts,
         claim: &Claim,
+        replace: bool,
     ) -> Result<Recorded, Error> {
-        if digests.is_empty() {
-            return Err(ReleaseError::Empty(release.clone()).into());
+        let mut digests: Vec<Hash> = artifacts.distinct().iter().map(|it| it.sha256).collect();
+        digests.sort();
+        if !(1..=ApprovedRelease::MAX_DIGESTS).contains(&digests.len()) {
+            return Err(ReleaseError::Size.into());
         }
-        if digests.len() > ApprovedRelease::MAX_DIGESTS {
-            return Err(ReleaseError::TooLarge(release.clone()).into());
+        self.admit_to_release(artifacts, release).await?;
+        for review in self.review(artifacts.distinct()).await? {
+            if !review.background.records.iter().any(|it| it.release.as_ref() == Some(release)) {
+                return Err(ReleaseError::NotAMember {
+                    name: review.artifact.name,
+                    release: release.clone(),
+                }
+                .into());
+            }
         }
-        let (_, revision) = self.approval(release).await?;
+        let (mut lookup, keys) = (Lookup::new(self).quiet(), [release.key().to_string()]);
+        let earlier = lookup.complete(|facts| facts.approved_releases(&keys)).await?.pop();
+        if !replace && earlier.as_ref().is_some_and(|it| it.digests != digests) {
+            return Err(ReleaseError::ApprovedOtherwise(release.clone()).into());
+        }
         let options = NotarizeOptions {
             claim: claim.clone(),
             release: Some(release.clone()),
             ..NotarizeOptions::default()
         };
-        let artifacts = Vec::from_iter(digests.iter().copied().map(Artifact::from_hash)).into();
-        self.admit_to_release(&artifacts, release).await?;
-        self.admit_trust(&artifacts, false).await?;
-        // This comes first, so that a caller without the right to approve a release writes nothing.
-        self.write_approval(release, digests, None, revision).await?;
-        self.notarize(&artifacts, &options).await
+        let mut recorded = self.notarize(artifacts, &options).await?;
+        // This comes last, so that a release is never published with artifacts that lack the approver's record.
+        if earlier.is_none_or(|it| it.digests != digests) {
+            let value = ApprovedRelease::encode(release, &digests);
+            self.replace(&lookup, release, release.key(), Some(value.into()), &mut recorded).await?;
+        }
+        Ok(recorded)
     }
 
-    /// Untrusts every artifact of a release, including those that are added later. `public_reason` is what customers are told. Only
-    /// an approved release is published, so for any other this fails after the withdrawal.
+    /// Untrusts every artifact of a release, including those that are added later. `public_reason` is what customers are told.
     pub async fn withdraw_release(
         &self,
         release: &Release,
@@ -70,45 +85,36 @@ impl Notary {
         if public_reason.is_some_and(|it| it.chars().count() > ApprovedRelease::MAX_PUBLIC_REASON) {
             return Err(ReleaseError::ReasonTooLong.into());
         }
-        let recorded = self.untrust(&vec![release.artifact()].into(), claim).await?;
-        match self.approval(release).await? {
-            // Without a reason, that of an earlier withdrawal must not be shown again.
-            (Some(approved), revision) if approved.public_reason.as_deref() != public_reason => {
-                self.write_approval(release, &approved.digests, public_reason, revision).await?;
-            }
-            (None, _) if public_reason.is_some() => {
-                return Err(ReleaseError::NotApproved(release.clone()).into());
-            }
-            _ => {}
+        let mut recorded = self.untrust(&vec![release.artifact()].into(), claim).await?;
+        let mut lookup = Lookup::new(self).quiet();
+        // Without a new reason, that of an earlier withdrawal must not be shown again.
+        if lookup.complete(|facts| facts.public_reason(release)).await?.as_deref() != public_reason {
+            let value = public_reason.map(|text| Bytes::copy_from_slice(text.as_bytes()));
+            self.replace(&lookup, release, release.reason_key(), value, &mut recorded).await?;
         }
         Ok(recorded)
     }
 
-    /// The approval of a release, and the revision of its key.
-    async fn approval(
+    /// Sets or deletes a key that `lookup` has read. Without the precondition, a leader could hold the write back past a later one.
+    async fn replace(
         &self,
+        lookup: &Lookup,
         release: &Release,
-    ) -> Result<(Option<ApprovedRelease>, Option<Revision>), Error> {
-        let (mut lookup, keys) = (Lookup::new(self).quiet(), [release.key().to_string()]);
-        let approved = lookup.complete(|facts| facts.approved_releases(&keys)).await?.pop();
-        Ok((approved, lookup.revisions.get(&keys[0]).copied()))
-    }
-
-    async fn write_approval(
-        &self,
-        release: &Release,
-        digests: &[Hash],
-        public_reason: Option<&str>,
-        revision: Option<Revision>,
+        key: Key,
+        value: Option<Bytes>,
+        recorded: &mut Recorded,
     ) -> Result<(), Error> {
-        let value = ApprovedRelease::encode(digests, public_reason);
-        // Without the precondition, a leader could hold back an approval until it has been replaced.
-        let transaction = Transaction::new()
-            .precondition(Precondition::RevisionEquals(release.key().into(), revision))
-            .put_reserved(release.key(), value, PutOptions::new().content_type(Record::CONTENT_TYPE));
+        let revision = lookup.revisions.get(&key.to_string()).copied();
+        let transaction =
+            Transaction::new().precondition(Precondition::RevisionEquals(key.clone().into(), revision));
+        let transaction = match value {
+            Some(value) => transaction.put_reserved(key, value, PutOptions::new()),
+            None => transaction.delete(key),
+        };
         match self.ledger.commit(transaction).await {
-            Err(error) if error.is_sealed() => Err(ReleaseError::Denied(release.clone()).into()),
-            result => Ok(result.map(drop)?),
+            Err(error) if error.is_sealed() => return Err(ReleaseError::Denied(release.clone()).into()),
+            result => recorded.add_transaction(result?),
         }
+        Ok(())
     }
 }

@@ -115,8 +115,9 @@ impl RetractionPlan {
                 || [ATTESTATION, ATTESTATION_DOCUMENT, SBOM].iter().any(|it| key.starts_with(it.prefix()))
                 || key == EXPLICIT_RETRUST.prefix();
             // Earlier releases read none of these, and writing a decision again would make it lift later ranges.
-            let is_advisory =
-                [RANGE, ADVISORY, EXCEPTION, SELECTION].iter().any(|it| key.starts_with(it.prefix()));
+            let is_advisory = [RANGE, ADVISORY, EXCEPTION, SELECTION, RELEASE]
+                .iter()
+                .any(|it| key.starts_with(it.prefix()));
             if !is_repaired && !is_advisory && key != RETRACTIONS.prefix() {
                 continue;
             }

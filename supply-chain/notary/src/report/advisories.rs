@@ -1,6 +1,7 @@
 //! The version ranges of advisories, and the exceptions from them.
 
 use quorate_base::time::rfc3339;
+use quorate_client::Micros;
 use quorate_verdict::rule::{self, Justification, StatedRange};
 use serde::Serialize;
 
@@ -50,6 +51,23 @@ pub struct Exception {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub justification: Option<Justification>,
     pub index: String,
+}
+
+#[derive(Debug, Serialize)]
+pub struct ProductException {
+    pub advisory: String,
+    pub product: String,
+    pub components: Vec<String>,
+    pub authors: Vec<String>,
+    pub expires_at: String,
+    pub reason: String,
+}
+
+impl From<rule::ProductException> for ProductException {
+    fn from(exception: rule::ProductException) -> Self {
+        let rule::ProductException { product, advisory, components, authors, expires, reason } = exception;
+        Self { advisory, product, components, authors, expires_at: rfc3339(Micros::new(expires)), reason }
+    }
 }
 
 impl From<&rule::Exception> for Exception {

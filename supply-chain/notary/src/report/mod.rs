@@ -7,6 +7,6 @@ mod advisories;
 mod artifacts;
 mod document;
 
-pub use advisories::{Exception, Range};
+pub use advisories::{Exception, ProductException, Range};
 pub use artifacts::{Artifact, Authentication, Finding, ListedRecord, Notarization, Unchecked, WrittenRange};
 pub use document::Document;

@@ -49,6 +49,8 @@ pub struct StatedRange {
 pub struct Exception {
     /// The digest of the artifact.
     pub artifact: Hash,
+    /// The product, if the artifact is exempt only as a part of it: see [`ProductException`](super::ProductException).
+    pub product: Option<String>,
     /// The id of the advisory.
     pub advisory: String,
     /// When it ends.
@@ -148,6 +150,7 @@ impl Exception {
         let is_own = Self::key(artifact, &advisory).to_string() == key;
         is_own.then_some(Self {
             artifact,
+            product: None,
             advisory,
             expires: Micros::new(expires),
             reason,

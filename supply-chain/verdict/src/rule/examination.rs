@@ -12,6 +12,7 @@ use quorate_keys::registry::ATTESTATION_DOCUMENT;
 use serde::Deserialize;
 
 use super::advisory::AdvisoryRange;
+use super::exempt::Exempt;
 use super::facts::Facts;
 use super::footprint;
 use super::history::Content;
@@ -119,7 +120,8 @@ impl Examination<'_> {
             let contents = Contents::Lost("cannot be read, and may have been a version range".to_owned());
             Document::new(Origin::Erased, AdvisoryRange::key(package).to_string(), *index, contents)
         }));
-        let exempt: Vec<_> = artifact.content_digests().collect();
+        let exempt =
+            Exempt { digests: artifact.content_digests().collect(), ..Exempt::of(artifact, &facts.view) };
         for document in &mut documents {
             self.apply_exceptions(&exempt, &mut document.contents);
         }
@@ -137,8 +139,8 @@ impl Examination<'_> {
         Some(profile)
     }
 
-    /// The documents of the components of `own`, and of theirs. `exempt` has the digests of the artifact.
-    fn nested(&mut self, own: &[Document], exempt: &[Hash]) -> Vec<Document> {
+    /// The documents of the components of `own`, and of theirs. `exempt` is that of the artifact.
+    fn nested(&mut self, own: &[Document], exempt: &Exempt) -> Vec<Document> {
         let mut seen: BTreeSet<_> = own.iter().map(|document| DocumentId::new(document, None)).collect();
         let mut nested: Vec<Document> = Vec::new();
         let mut has_own_exception = vec![false; own.len()];
@@ -169,7 +171,7 @@ impl Examination<'_> {
                 if document.path.len() >= MAX_DEPTH {
                     document.contents = Contents::Lost(format!("is nested more than {MAX_DEPTH} SBOMs deep"));
                 }
-                self.apply_exceptions(&[exempt, own_exception.as_slice()].concat(), &mut document.contents);
+                self.apply_exceptions(&exempt.with(own_exception), &mut document.contents);
                 if !self.needs.room.take(footprint_of(&document)) {
                     return nested;
                 }
@@ -204,7 +206,8 @@ impl Examination<'_> {
                 else {
                     continue;
                 };
-                let has_exception = self.apply_exceptions(&[digest], &mut document.contents.clone());
+                let has_exception = self
+                    .apply_exceptions(&Exempt::default().with(Some(digest)), &mut document.contents.clone());
                 if seen.insert(DocumentId::new(&document, has_exception.then_some(digest))) {
                     let component = listings.components[*position].name.clone();
                     self.needs.room.take(footprint_of(&document) + component.len());
@@ -241,16 +244,18 @@ impl Examination<'_> {
             .collect();
         let transactions = &self.facts.transactions;
         self.needs.transactions.extend(blamed.iter().filter(|index| !transactions.contains_key(index)));
-        let author = |index| transactions.get(&index).filter(|_| blamed.contains(&index))?.0.clone();
+        let author = |index| {
+            Some(transactions.get(&index).filter(|_| blamed.contains(&index))?.0.as_ref()?.name().to_owned())
+        };
         for document in profile.documents.iter_mut().chain(&mut profile.nested) {
             document.author = author(document.index);
             document.path.iter_mut().for_each(|step| step.author = author(step.index));
         }
     }
 
-    /// Gives an SBOM its own reviews of the components from which these digests are exempt, and returns whether there are any.
+    /// Gives an SBOM its own reviews of the components from which the artifact is exempt, and returns whether there are any.
     /// Other artifacts that share the SBOM keep theirs.
-    fn apply_exceptions(&mut self, exempt: &[Hash], contents: &mut Contents) -> bool {
+    fn apply_exceptions(&mut self, exempt: &Exempt, contents: &mut Contents) -> bool {
         let Contents::Sbom(shared) = contents else { return false };
         let mut own = None;
         for &position in &shared.covered {

@@ -12,6 +12,7 @@ use quorate_keys::registry::{ATTESTATION, INDEXED, MIGRATED_AND_SEALED, RETRACTI
 
 use super::advisory::{Exception, StatedRange};
 use super::aliases::Aliases;
+use super::exempt::{Exempt, ProductException, Transactions};
 use super::footprint;
 use super::history::{Content, Write};
 use super::index::Index;
@@ -26,7 +27,8 @@ use super::review::Review;
 use super::slot::Slot;
 use super::view::View;
 use crate::artifact::{Artifact, Kind};
-use crate::release::ApprovedRelease;
+use crate::authorship::Author;
+use crate::release::{ApprovedRelease, Release};
 use crate::stored_file::StoredFile;
 use crate::verdict::Verdict;
 
@@ -39,8 +41,7 @@ pub struct Facts {
     waiting: BTreeMap<String, Vec<Write>>,
     /// The transactions that those histories wait for.
     awaited: BTreeSet<LogIndex>,
-    /// The author of each transaction that was read, and the authority of its puts that have no mark.
-    pub(super) transactions: BTreeMap<LogIndex, (Option<String>, Authority)>,
+    pub(super) transactions: Transactions,
     index: Index,
     ranges: Ranges,
     /// The SHA-256 of each attestation that the index has ever listed, by subject.
@@ -87,7 +88,7 @@ impl Facts {
     }
 
     /// Adds what the verified metadata of a transaction says: see [`Authority::of_unmarked`].
-    pub fn add_transaction(&mut self, index: LogIndex, author: Option<String>, unmarked: Authority) {
+    pub fn add_transaction(&mut self, index: LogIndex, author: Option<Author>, unmarked: Authority) {
         if self.transactions.insert(index, (author, unmarked)).is_none() {
             self.footprint += footprint::KEY;
         }
@@ -281,18 +282,46 @@ impl Facts {
         })
     }
 
-    /// The approvals under these [keys](crate::Release::key) that are in force.
+    /// Like [`Facts::exceptions`], for products.
+    pub fn product_exceptions(&self, keys: &[String]) -> Result<Vec<ProductException>, Needs> {
+        self.with_ranges(|ranges, needs| {
+            keys.iter()
+                .filter_map(|key| ranges.product_exception(key, needs))
+                .map(|(it, _)| it.clone())
+                .collect()
+        })
+    }
+
+    /// The approvals under these [keys](Release::key) that are in force. Other keys of releases are skipped.
     pub fn approved_releases(&self, keys: &[String]) -> Result<Vec<ApprovedRelease>, Needs> {
         let mut needs = self.needs();
-        needs.keys.extend(keys.iter().filter(|key| !self.references.contains_key(*key)).cloned());
-        // A retraction that cannot be read may cover any approval.
-        let retractions = self.retractions.as_ref().filter(|it| it.unreadable.is_none());
         let approval = |key: &String| {
-            let write = *retractions?.remaining(self.references.get(key)?).last()?;
-            let Content::Put { value, has_lapsed: false, .. } = &write.content else { return None };
-            ApprovedRelease::read(key, value, write.index)
+            let (value, index) = self.value_in_force(key.clone(), &mut needs)?;
+            let approval = ApprovedRelease::read(key, value, index)?;
+            Some(ApprovedRelease { public_reason: self.reason_of(&approval.release, &mut needs), ..approval })
         };
-        self.finish(needs, keys.iter().filter_map(approval).collect())
+        let approvals = keys.iter().filter_map(approval).collect();
+        self.finish(needs, approvals)
+    }
+
+    /// What customers are told while a release is withdrawn.
+    pub fn public_reason(&self, release: &Release) -> Result<Option<String>, Needs> {
+        let mut needs = self.needs();
+        let reason = self.reason_of(release, &mut needs);
+        self.finish(needs, reason)
+    }
+
+    fn reason_of(&self, release: &Release, needs: &mut Needs) -> Option<String> {
+        let (value, _) = self.value_in_force(release.reason_key().to_string(), needs)?;
+        Some(String::from_utf8_lossy(value).into_owned())
+    }
+
+    fn value_in_force(&self, key: String, needs: &mut Needs) -> Option<(&[u8], LogIndex)> {
+        let Some(history) = self.references.get(&key) else {
+            needs.keys.insert(key);
+            return None;
+        };
+        self.retractions.as_ref()?.value_in_force(history)
     }
 
     /// Like [`Facts::ranges`], for the advisories whose id `is_wanted`.
@@ -349,20 +378,21 @@ impl Facts {
     }
 
     pub(super) fn search(&self, artifact: &Artifact, needs: &mut Needs) -> Search<'_> {
-        // The digest of a component is only the claim of an SBOM, so it cannot select an exception.
-        let exempt: Vec<_> =
-            artifact.content_digests().filter(|_| artifact.kind != Kind::Component).collect();
-        self.search_with(artifact, &exempt, needs)
+        self.search_with(artifact, &Exempt::of(artifact, &self.view), needs)
     }
 
-    /// `exempt` has the digests whose exceptions apply.
-    pub(super) fn search_with(&self, artifact: &Artifact, exempt: &[Hash], needs: &mut Needs) -> Search<'_> {
+    pub(super) fn search_with(&self, artifact: &Artifact, exempt: &Exempt, needs: &mut Needs) -> Search<'_> {
         let max_steps = needs.room.0.map_or(usize::MAX, |left| left.div_ceil(footprint::STEP));
         let mut search = self.view.search_within(artifact, max_steps);
         if needs.room.take(search.steps.saturating_mul(footprint::STEP)) {
             let before = needs.keys.len();
             needs.keys.extend(search.missing.iter().map(Slot::to_string));
-            search.add_cover(self.ranges.cover(&search.packages(artifact), exempt, needs));
+            search.add_cover(self.ranges.cover(
+                &search.packages(artifact),
+                exempt,
+                &self.transactions,
+                needs,
+            ));
             needs.room.take((needs.keys.len() - before) * footprint::KEY);
         }
         search

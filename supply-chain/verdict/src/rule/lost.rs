@@ -11,7 +11,7 @@ use quorate_core::mark::{Authority, Mark};
 use quorate_core::position::{LogIndex, Micros};
 use quorate_core::seal::is_amendment;
 use quorate_keys::registry::{
-    ADVISORY, ATTESTATION, ATTESTATION_DOCUMENT, EXCEPTION, RANGE, RETRACTIONS, SBOM,
+    ADVISORY, ATTESTATION, ATTESTATION_DOCUMENT, EXCEPTION, RANGE, RELEASE, RETRACTIONS, SBOM,
 };
 
 use super::advisory::{AdvisoryRange, Decision, StatedRange};
@@ -310,7 +310,7 @@ struct TouchedRanges {
 pub struct LostRanges {
     /// Those in force at the end, and those that were lost even if they were lifted. A lift is lost like any other approval.
     pub ranges: Vec<AdvisoryRange>,
-    /// The keys of the exceptions that may have been ended.
+    /// The keys of the exceptions, approvals of releases and public reasons that may have been ended.
     pub exceptions: Vec<String>,
     /// The keys with a value that may have been a range.
     unreadable: Vec<String>,
@@ -318,6 +318,10 @@ pub struct LostRanges {
 
 impl TouchedRanges {
     fn touch(&mut self, key: &str) {
+        // Like an exception, the approval of a release must not outlast a lost change to it.
+        if key.starts_with(RELEASE.prefix()) {
+            self.exceptions.insert(key.to_owned());
+        }
         let families =
             [(RANGE, &mut self.ranges), (ADVISORY, &mut self.decisions), (EXCEPTION, &mut self.exceptions)];
         if let Some((_, keys)) = families.into_iter().find(|(family, _)| key.starts_with(family.prefix())) {

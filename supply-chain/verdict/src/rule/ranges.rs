@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_core::hash::Hash;
 use quorate_core::position::LogIndex;
 use quorate_keys::registry::{ADVISORY, EXCEPTION, RANGE, SELECTION};
 
 use super::advisory::{AdvisoryRange, Decision, Exception, StatedRange};
+use super::exempt::{Exempt, ProductException, Transactions};
 use super::footprint;
 use super::history::{Content, Write};
 use super::names::{self, Names, Selected};
@@ -48,6 +48,8 @@ pub(super) struct Ranges {
     lists: BTreeMap<String, RangeList>,
     decisions: BTreeMap<String, Vec<(Decision, LogIndex)>>,
     exceptions: BTreeMap<String, Option<Exception>>,
+    /// Their keys are in `exceptions` too.
+    products: BTreeMap<String, (ProductException, LogIndex)>,
     selected: Option<Vec<Selected>>,
 }
 
@@ -123,18 +125,24 @@ impl Ranges {
             let read = |write: &Write| Some((serde_json::from_slice(write.value()?).ok()?, write.index));
             self.decisions.insert(key, writes.into_iter().filter_map(read).collect());
         } else {
-            let newest = history.last().filter(|newest| writes.last() == Some(newest));
-            let exception = newest.and_then(|write| match &write.content {
-                Content::Put { value, has_lapsed: false, .. } => Exception::read(&key, value, write.index),
-                _ => None,
-            });
+            let current = retractions.value_in_force(history);
+            let of_product =
+                current.and_then(|(value, index)| Some((ProductException::read(&key, value)?, index)));
+            self.products.extend(of_product.map(|it| (key.clone(), it)));
+            let exception = current.and_then(|(value, index)| Exception::read(&key, value, index));
             self.exceptions.insert(key, exception);
         }
     }
 
-    /// `exempt` has the digests whose exceptions apply. The result is incomplete if this adds to `needs`.
-    pub(super) fn cover(&self, packages: &[Package], exempt: &[Hash], needs: &mut Needs) -> Cover {
-        let Needs { keys: needs, room, .. } = needs;
+    /// The result is incomplete if this adds to `needs`.
+    pub(super) fn cover(
+        &self,
+        packages: &[Package],
+        exempt: &Exempt,
+        transactions: &Transactions,
+        needs: &mut Needs,
+    ) -> Cover {
+        let Needs { keys: needs, transactions: authors, room, .. } = needs;
         let mut cover = Cover::default();
         for package in packages {
             let Some(list) = known(&self.lists, AdvisoryRange::key(package).to_string(), needs) else {
@@ -152,22 +160,29 @@ impl Ranges {
                 if coverage == Coverage::Outside || self.lifted_at(stated, *index, needs).is_some() {
                     continue;
                 }
-                let keys = exempt.iter().map(|digest| Exception::key(*digest, &stated.advisory).to_string());
+                let keys =
+                    exempt.digests.iter().map(|digest| Exception::key(*digest, &stated.advisory).to_string());
                 let exceptions: Vec<_> = keys.filter_map(|key| self.exception(key, needs)).collect();
+                let of_product = exempt.label.as_ref().and_then(|label| {
+                    let key = ProductException::key(&label.product, &stated.advisory).to_string();
+                    let (exception, index) =
+                        self.product_exception(&key, needs).filter(|(it, _)| it.names(package))?;
+                    exception.grant(*index, label, transactions, authors)
+                });
                 cover.matches.push(RangeMatch {
                     stated: stated.clone(),
                     index: *index,
                     package: package.clone(),
                     doubt: coverage.doubt(),
                     names: names_in(&stated.advisory, self.decisions(&stated.advisory, needs)),
-                    exception: exceptions.into_iter().max_by_key(|it| it.expires).cloned(),
+                    exception: exceptions.into_iter().max_by_key(|it| it.expires).cloned().or(of_product),
                 });
                 room.take(cover.matches.last().map_or(0, RangeMatch::footprint));
             }
         }
-        cover
-            .matches
-            .sort_by(|a, b| a.stated.advisory.cmp(&b.stated.advisory).then(b.weight().cmp(&a.weight())));
+        // The exception of a product names one package, and must not hide another that the same advisory covers.
+        let rank = |it: &RangeMatch| (it.exception.is_none(), it.weight());
+        cover.matches.sort_by(|a, b| a.stated.advisory.cmp(&b.stated.advisory).then(rank(b).cmp(&rank(a))));
         cover.matches.dedup_by(|a, b| a.stated.advisory == b.stated.advisory);
         cover
     }
@@ -226,6 +241,15 @@ impl Ranges {
 
     pub(super) fn exception(&self, key: String, needs: &mut BTreeSet<String>) -> Option<&Exception> {
         known(&self.exceptions, key, needs)?.as_ref()
+    }
+
+    pub(super) fn product_exception(
+        &self,
+        key: &str,
+        needs: &mut BTreeSet<String>,
+    ) -> Option<&(ProductException, LogIndex)> {
+        known(&self.exceptions, key.to_owned(), needs)?;
+        self.products.get(key)
     }
 
     fn lifted_at(

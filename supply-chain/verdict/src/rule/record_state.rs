@@ -12,6 +12,7 @@ use super::history::{Content, Write};
 use super::retraction::{Fact, Retractions};
 use crate::identity::{Identity, deduplicate};
 use crate::record::Record;
+use crate::release::Release;
 use crate::stored_file::StoredFile;
 use crate::verdict::{Outcome, Verdict};
 
@@ -25,6 +26,15 @@ pub struct TrustedRecord {
     pub value_sha256: Hash,
     /// The digest of the manifest of an image, if the writer states that it has verified its layers.
     pub manifest: Option<String>,
+    /// The release that the writer states itself.
+    pub release: Option<Release>,
+}
+
+impl TrustedRecord {
+    pub(super) fn footprint(&self) -> usize {
+        let release = self.release.as_ref().map_or(0, |it| it.product().len() + it.version().len());
+        size_of::<Self>() + self.manifest.as_ref().map_or(0, String::len) + release
+    }
 }
 
 /// A transaction and its time, if that is known.
@@ -122,7 +132,7 @@ impl RecordState {
 
     pub(super) fn footprint(&self) -> usize {
         let decided = self.decided.iter().flat_map(|it| &it.value).map(|value| footprint::of_parsed(value));
-        let approvals = self.approvals.iter().map(|it| 80 + it.manifest.as_ref().map_or(0, String::len));
+        let approvals = self.approvals.iter().map(TrustedRecord::footprint);
         decided.chain(approvals).chain(self.free_form.iter().map(Bytes::len)).sum::<usize>()
             + footprint::of_identities(&self.links)
             + 160
@@ -208,7 +218,8 @@ impl RecordState {
                 .get(Record::MANIFEST)
                 .filter(|_| !record.inherited.contains(Record::MANIFEST));
             let manifest = stated.and_then(|it| it.as_str()).map(str::to_owned);
-            self.approvals.push(TrustedRecord { index: write.index, value_sha256, manifest });
+            let release = record.release().filter(|_| !record.inherited.contains(Record::RELEASE));
+            self.approvals.push(TrustedRecord { index: write.index, value_sha256, manifest, release });
         }
         if decided.status == Verdict::Invalid {
             if !matches!(write.content, Content::Put { is_amendment: true, .. }) {

@@ -134,6 +134,14 @@ impl Retractions {
         history.iter().filter(|write| !self.covers(write.index)).collect()
     }
 
+    /// The current value of a key that grants something, with its transaction. Retracting it does not bring an earlier one back, and a
+    /// retraction that cannot be read may cover it.
+    pub(super) fn value_in_force<'a>(&self, history: &'a [Write]) -> Option<(&'a [u8], LogIndex)> {
+        let newest = history.last().filter(|it| self.unreadable.is_none() && !self.covers(it.index))?;
+        let Content::Put { value, has_lapsed: false, .. } = &newest.content else { return None };
+        Some((value, newest.index))
+    }
+
     /// The first of these writes whose erasure nobody has answered with a decision.
     pub(super) fn lost_write(&self, key: &str, writes: &[&Write]) -> Option<LogIndex> {
         writes.iter().enumerate().find_map(|(position, write)| {

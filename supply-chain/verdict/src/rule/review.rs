@@ -48,8 +48,7 @@ impl Review {
         let texts = [&self.own].into_iter().chain(&self.withdrawal).flat_map(|it| {
             [&it.claimed_signer, &it.recorded_as, &it.stated_reason].into_iter().flatten().chain([&it.reason])
         });
-        let approvals =
-            self.background.records.iter().map(|it| 80 + it.manifest.as_ref().map_or(0, String::len));
+        let approvals = self.background.records.iter().map(TrustedRecord::footprint);
         800 + footprint::of_artifact(&self.artifact) + texts.map(String::len).chain(approvals).sum::<usize>()
     }
 
