@@ -9,8 +9,8 @@ use futures::TryStreamExt as _;
 use quorate_client::{LogIndex, LogRecord, Micros, Precondition, PutOptions, Transaction, TransactionRecord};
 use quorate_core::report::text;
 use quorate_keys::registry::{
-    ADVISORY, ATTESTATION, ATTESTATION_DOCUMENT, EXCEPTION, EXPLICIT_RETRUST, RANGE, RETRACTION_REASON,
-    RETRACTIONS, SBOM, SEAL, SELECTION,
+    ADVISORY, ATTESTATION, ATTESTATION_DOCUMENT, EXCEPTION, EXPLICIT_RETRUST, RANGE, RELEASE,
+    RETRACTION_REASON, RETRACTIONS, SBOM, SEAL, SELECTION,
 };
 use quorate_verdict::rule::{Content, Origin, Repair, Restore, Retraction, Retractions, Slot, Write};
 use quorate_verdict::{Artifact, Record};
