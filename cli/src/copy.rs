@@ -50,11 +50,17 @@ impl LocalCopy {
 
     /// An up-to-date copy of what the selected ledger records about artifacts.
     pub(crate) async fn artifacts(&self, session: &Session) -> Result<Snapshot, CliError> {
+        snapshot_of(session, Mirror::open_for_artifacts(&self.artifacts_target(session).await?).await?, None)
+            .await
+    }
+
+    /// Where that copy is.
+    pub(crate) async fn artifacts_target(&self, session: &Session) -> Result<Target, CliError> {
         let target = self.target_in(session, quorate_context::default_artifacts_dir).await?;
         if let (None, Target::Sqlite(file)) = (&self.database, &target) {
             warn_of_whole_copy(session, file)?;
         }
-        snapshot_of(session, Mirror::open_for_artifacts(&target).await?, None).await
+        Ok(target)
     }
 
     async fn target_in(

@@ -16,6 +16,7 @@ use crate::output::impact::{coverage, release_table, require_complete, select_pr
 use crate::output::{Output, Table, text};
 use crate::session::{Session, online};
 
+mod follow;
 mod pods;
 
 /// List the artifacts that contain a package, or that an untrust or advisory affects
@@ -37,6 +38,7 @@ if a document that cannot be read may list a subject.
   quorate impact --name openssl
   quorate impact MAL-2026-1 -o csv > affected.csv
   quorate impact CVE-2021-44228 --product shop --vex shop.vex.json --vex-author 'Example Ltd'
+  quorate impact --follow --webhook https://alerts.example/hook --webhook-secret-file secret
   quorate impact --admission https://admission.example:8443")]
 pub(crate) struct Args {
     /// A package URL with a version or a range, a SHA-256 digest, or the ID of an advisory
@@ -61,6 +63,9 @@ pub(crate) struct Args {
 
     #[command(flatten)]
     gateway: pods::Gateway,
+
+    #[command(flatten)]
+    following: follow::Args,
 
     #[command(flatten)]
     copy: LocalCopy,
@@ -92,6 +97,17 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let subjects = args.subjects.iter().map(parse).chain(named).collect::<Result<Vec<_>, _>>()?;
     let gateway = args.gateway.client(global.timeout)?;
     let is_csv = global.output == OutputFormat::Csv;
+    if args.following.follow && is_csv {
+        return Err(CliError::usage(
+            "events have no CSV form",
+            "use -o json, which prints one line for each",
+        ));
+    }
+    if args.following.follow {
+        return online(global, async |session| {
+            follow::run(session, &args.following, &args.copy, args.product.as_ref()).await
+        });
+    }
     online(global, async |session| {
         let mut snapshot = args.copy.artifacts(session).await?;
         let impact = snapshot.impact(&subjects).await?;

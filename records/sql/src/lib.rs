@@ -5,7 +5,7 @@
 //! * [`Mirror::verify`] trusts nothing in the database. It derives every row again from the bytes that the ledger hashes, and
 //!   compares the resulting roots with a certified checkpoint.
 //! * [`Mirror::snapshot`] updates the copy, and then holds it at that checkpoint for queries.
-//! * [`Snapshot::impact`] lists the artifacts that a package, a range or an advisory affects.
+//! * [`Snapshot::impact`] lists the artifacts that a package, a range or an advisory affects, and [`follow`] reports the changes.
 //!
 //! A [`Source`] selects the ledgers. [`Mirror::snapshot`] takes one ledger, and [`Mirror::snapshot_trail`] a source.
 //!
@@ -21,6 +21,7 @@ mod continuity;
 mod database;
 mod documents;
 mod error;
+pub mod follow;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
 mod impact;

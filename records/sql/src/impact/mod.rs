@@ -27,6 +27,7 @@ pub use document::ImpactReport;
 pub(crate) use findings::is_package;
 pub use pods::{Container, Pods};
 pub use preview::{Effect, Preview, Previewed};
+pub(crate) use reader::has_prefix;
 pub use report::{
     Affected, AffectedRelease, Cause, Exemption, Finding, Impact, ListedIn, Member, ReleaseState, Unreadable,
 };

@@ -157,7 +157,7 @@ fn unmarked(meta_salt: &Cell) -> Option<Authority> {
 }
 
 /// The condition for a prefix of the registry, which ends with a slash. `0` is the next character.
-pub(super) fn has_prefix(prefix: &str) -> String {
+pub(crate) fn has_prefix(prefix: &str) -> String {
     format!("key >= '{prefix}' AND key < '{}0'", prefix.trim_end_matches('/'))
 }
 
