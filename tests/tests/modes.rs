@@ -41,6 +41,11 @@ quorate unsupport pkg:npm/left@1.0.0 --dry-run --database unsupport.sqlite
 quorate advisory import - --dry-run --vulnerabilities --database preview.sqlite <<<'[]' && test -f preview.sqlite
 quorate untrust 'pkg:npm/left@*' --advisory DEMO-1
 quorate impact --vex vex.json
+quorate notarize ../app --release app@1
+quorate release list --database list.sqlite
+quorate release explain app@1 --database explain.sqlite
+quorate release withdraw app@1 --dry-run --database withdraw.sqlite
+quorate impact --follow --journal journal.json >../events & until [ -s ../events ]; do sleep 0.1; done; kill $!; wait
 quorate checkpoint --out checkpoint
 quorate policy export --out exported.policy
 quorate access grant anonymous --role reader --ledger default

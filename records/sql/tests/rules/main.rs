@@ -6,6 +6,7 @@ mod impact;
 mod migration;
 mod preview;
 mod queries;
+mod releases;
 mod sample;
 mod scope;
 mod statuses;

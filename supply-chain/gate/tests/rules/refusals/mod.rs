@@ -7,7 +7,7 @@
 //! To add an operation, add a variant to `Operation`. The compiler then asks for an arm in `World::execute`, `Model::apply` and
 //! `permissions::permits`. Give it a weight in `generate::operation`.
 //!
-//! Version ranges, advisories and exceptions have their own operations and model, in `advisories`.
+//! Version ranges, advisories and exceptions have their own operations and model, in `advisories`. So do `releases`.
 //!
 //! `QUORATE_MODEL_CASES` sets the number of sequences, and `QUORATE_MODEL_SEED` selects other ones.
 
@@ -21,6 +21,7 @@ mod model;
 mod operation;
 mod permissions;
 mod regressions;
+mod releases;
 mod restore;
 mod runner;
 mod state;

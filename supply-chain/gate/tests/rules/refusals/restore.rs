@@ -12,15 +12,16 @@ use quorate_gate::{Enforcement, Gate};
 use quorate_notary::rule::{LoggedOperation, LostFacts, LostLog};
 use quorate_notary::{Artifact, Artifacts, Notary, Outcome, Requirements};
 
-use super::advisories;
 use super::generate::sequence;
 use super::operation::{self, Step};
 use super::runner::runner;
 use super::universe::{Actor, VIEWS};
 use super::world::{LEDGER, World};
+use super::{advisories, releases};
 
 const DEFAULT_CASES: u32 = 12;
 const ADVISORY_CASES: u32 = 2;
+const RELEASE_CASES: u32 = 4;
 /// The first refuses only for adverse facts. Under the last, any fact that is stored again could confer trust.
 const POLICIES: [&str; 4] = [
     "unknown = 'allow'",
@@ -77,6 +78,12 @@ fn a_restore_loses_no_refusal_silently_and_reapplying_confers_no_trust() {
 fn a_restore_loses_no_range_and_reapplying_lifts_none() {
     let regained = count_regained(advisories::sequence(), ADVISORY_CASES, advisories::perform);
     assert!(regained >= 10, "the restores lost only {regained} refusals");
+}
+
+#[test]
+fn a_restore_loses_no_withdrawal_of_a_release_and_revives_no_approval() {
+    let regained = count_regained(releases::sequence(), RELEASE_CASES, releases::perform);
+    assert!(regained >= 4, "the restores lost only {regained} refusals");
 }
 
 pub(super) async fn perform(steps: &[Step<operation::Operation>]) -> (World, Vec<Artifact>) {
@@ -151,6 +158,13 @@ async fn check(old: &World, restored: &World, artifacts: &Artifacts) -> Result<u
     let repeated = notary.reapply(&lost, false).await.unwrap();
     if !repeated.writes_nothing() {
         return Err(format!("a repetition wrote {repeated:?}"));
+    }
+
+    let approved = Notary::new(old.client.ledger(LEDGER)).approved_releases(None).await.unwrap();
+    for now in notary.approved_releases(None).await.unwrap() {
+        if !approved.iter().any(|then| (&then.release, &then.digests) == (&now.release, &now.digests)) {
+            return Err(format!("an approval has returned: {now:?}"));
+        }
     }
 
     let after = refusals(restored, artifacts).await;
