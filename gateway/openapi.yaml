@@ -310,6 +310,48 @@ paths:
                   artifacts: {type: array, items: {$ref: "#/components/schemas/Decision"}}
                   checkpoints: {type: array, items: {$ref: "#/components/schemas/Checkpoint"}}
         default: {$ref: "#/components/responses/Problem"}
+  /ledgers/{ledger}/impact:
+    post:
+      operationId: impact
+      summary: List the artifacts and releases that packages, digests or advisories affect
+      description: The result is the document `impact` of `quorate impact`, whose nested objects docs/documents.md describes.
+      parameters:
+        - $ref: "#/components/parameters/ledger"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            example: {subjects: ["pkg:pypi/demo@1.0"]}
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                subjects:
+                  description: Package URLs, ranges, digests or advisories. Without any, everything that is withdrawn.
+                  type: array
+                  items: {type: string, minLength: 1}
+                  maxItems: 100
+                  nullable: true
+                product: {description: Limits the result to a product or a release., type: string, minLength: 1, nullable: true}
+      responses:
+        "200":
+          description: The result is complete as of the checkpoint, except for the unreadable documents.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [ledger, artifacts, unreadable, searched, without_sbom, awaits_acceptance, checkpoint]
+                properties:
+                  ledger: {type: string}
+                  artifacts: {type: array, items: {type: object}}
+                  releases: {type: array, items: {type: object}}
+                  unreadable: {type: array, items: {type: object}}
+                  searched: {type: string}
+                  without_sbom: {type: string}
+                  awaits_acceptance: {type: boolean}
+                  warnings: {type: array, items: {type: string}}
+                  checkpoint: {$ref: "#/components/schemas/Checkpoint"}
+        default: {$ref: "#/components/responses/Problem"}
   /ledgers/{ledger}/explain:
     post:
       operationId: explain

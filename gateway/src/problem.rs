@@ -183,6 +183,12 @@ impl From<ClientError> for Problem {
     }
 }
 
+impl From<quorate_mirror::Error> for Problem {
+    fn from(error: quorate_mirror::Error) -> Self {
+        Self::of(&error)
+    }
+}
+
 impl From<&NotaryError> for Problem {
     fn from(error: &NotaryError) -> Self {
         Self::of(error)

@@ -185,7 +185,7 @@ def test_schemathesis_finds_nothing(work, api, pytestconfig):
     # A schema cannot say which strings are valid gate policies, version ranges or attestations, and OTLP has its own.
     settings = """
         [[operations]]
-        include-operation-id = ["gate", "explain", "notarize", "untrust", "storeAttestations", "exportLogs"]
+        include-operation-id = ["gate", "explain", "impact", "notarize", "untrust", "storeAttestations", "exportLogs"]
         checks.positive_data_acceptance.expected-statuses = ["2xx", "400", "401", "403", "404", "409"]
 
         [[operations]]

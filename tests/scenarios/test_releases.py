@@ -12,6 +12,7 @@ import pytest
 from standardwebhooks import Webhook, WebhookVerificationError
 
 from shell import ROOT, eventually
+from shell import http as request
 
 SECRET = "whsec_" + base64.b64encode(bytes(range(32))).decode()
 
@@ -23,7 +24,7 @@ def without_times(text):
 def test_the_commands_in_the_manual(work):
     shutil.copytree(ROOT / "examples/incident", work.dir, dirs_exist_ok=True)
     work.write("printed", b"")
-    work.env["BUILDER"] = work.json("quorate put who me && quorate history who")["writes"][0]["author"]
+    work.env["BUILDER"] = work.json("quorate put who me >&2 && quorate history who")["writes"][0]["author"]
 
     def has_printed(lines):
         return set(without_times(lines).splitlines()) <= set(without_times(work.read("printed").decode()).splitlines())
@@ -81,3 +82,21 @@ def test_a_signed_event_is_repeated_until_the_webhook_accepts_it(work):
     body, headers = requests[0]
     with pytest.raises(WebhookVerificationError):
         Webhook(SECRET).verify(body.replace(b"shop", b"tool"), headers)
+
+
+def test_the_json_api_shows_the_impact_only_to_readers_of_the_ledger(work):
+    work.sbom("pkg:npm/left@1.0.0")
+    work.sh("echo app >app && quorate notarize app --release shop@1 --sbom sbom.json")
+    url = f"{work.gateway('--api').url}/v1/ledgers/{work.ledger}/impact"
+    reader, verifier = (work.read(work.principal(role)).decode().strip() for role in ["reader", "verifier"])
+
+    def post(key, **body):
+        return request("POST", url, json=body, headers={"Authorization": f"Bearer {key}"})
+
+    assert post(reader).json()["artifacts"] == []
+    work.sh("quorate untrust 'pkg:npm/left@*' --advisory DEMO-1")
+    found, expected = post(reader, subjects=["DEMO-1"], product="shop").json(), work.json("quorate impact DEMO-1")
+    assert [found["artifacts"], found["releases"]] == [expected["artifacts"], expected["releases"]]
+    assert found["releases"][0]["release"] == "shop@1"
+    refused = [post(verifier), post(reader, subjects=["DEMO-2"]), post(reader, product="shpo"), post(reader, product="")]
+    assert [it.status_code for it in refused] == [403, 404, 404, 400]

@@ -50,7 +50,7 @@ pub(crate) struct Args {
     name: Vec<String>,
 
     /// List only the artifacts of this product or release
-    #[arg(long, value_name = "PRODUCT[@VERSION]")]
+    #[arg(long, value_name = "PRODUCT[@VERSION]", conflicts_with_all = ["admission", "admission_cacert", "admission_token_file"])]
     product: Option<ReleaseFilter>,
 
     /// Also write an OpenVEX document about the advisories that cover these artifacts
@@ -184,17 +184,13 @@ async fn require_advisories(
     snapshot: &mut Snapshot,
     subjects: &[&Subject],
 ) -> Result<(), CliError> {
-    for subject in subjects {
-        if let Subject::Advisory(id) = subject
-            && !snapshot.has_advisory(id).await?
-        {
-            return Err(CliError::not_found(
-                format!("the ledger {} has no advisory {id:?}", session.ledger_name),
-                "`quorate advisory list` shows the IDs; name a package as pkg:TYPE/NAME, or search by its name with --name",
-            ));
-        }
+    match snapshot.unknown_advisory(subjects).await? {
+        None => Ok(()),
+        Some(id) => Err(CliError::not_found(
+            format!("the ledger {} has no advisory {id:?}", session.ledger_name),
+            "`quorate advisory list` shows the IDs; name a package as pkg:TYPE/NAME, or search by its name with --name",
+        )),
     }
-    Ok(())
 }
 
 fn layout(document: &ImpactReport, output: Output) -> String {

@@ -232,6 +232,9 @@ func (r *Record) identities(digest Digest) (all []identity) {
 		all = append(all, names[i])
 	}
 	all = slices.Concat(all, parsePackage(r.text("purl")), r.wrapperKey())
+	if release := r.text("quorate.release"); release != "" {
+		all = append(all, parsePackage("pkg:release/"+release)...)
+	}
 	if digits, ok := strings.CutPrefix(r.text("image.manifest"), "sha256:"); ok {
 		all = append(all, parseDigestIdentity(digits)...)
 	}

@@ -7,6 +7,7 @@ mod conditions;
 #[cfg(feature = "fuzzing")]
 mod fuzz;
 mod gate;
+mod impact;
 mod input;
 mod logs;
 mod output;

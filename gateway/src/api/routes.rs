@@ -9,7 +9,7 @@ use tokio::sync::Semaphore;
 use super::callers::Callers;
 use super::input::{Conditional, parameters};
 use super::logs::{self, Logs};
-use super::{artifacts, attestations, gate, reads, writes};
+use super::{artifacts, attestations, gate, impact, reads, writes};
 use crate::problem::{Problem, allow};
 use crate::web::{RouterExt as _, response};
 
@@ -28,6 +28,7 @@ pub(crate) fn routes(callers: Arc<Callers>, body_bytes: usize) -> Router {
     let store_attestations = attestations::store.layer(parameters(&["log"]));
     let read_attestations = attestations::read.layer(parameters(&["log"]));
     let explain = gate::explain.layer(Extension(Arc::new(Semaphore::new(gate::CONCURRENT_EXPLANATIONS))));
+    let impact = impact::search.layer(Extension(Arc::new(impact::Copies::default())));
     let key = allow("GET, HEAD, PUT, DELETE").get(get).put(writes::put).delete(writes::delete);
     Router::new()
         .route("/v1/openapi.yaml", unknown.always().get(|| async { response("application/yaml", OPENAPI) }))
@@ -43,6 +44,7 @@ pub(crate) fn routes(callers: Arc<Callers>, body_bytes: usize) -> Router {
         .route("/v1/ledgers/{ledger}/authenticate", allow("POST").post(artifacts::authenticate))
         .route("/v1/ledgers/{ledger}/gate", allow("POST").post(gate::check))
         .route("/v1/ledgers/{ledger}/explain", allow("POST").post(explain))
+        .route("/v1/ledgers/{ledger}/impact", allow("POST").post(impact))
         .prefix("/v1/ledgers/{ledger}/signatures/", allow("GET, HEAD").get(signatures))
         .route("/v1/ledgers/{ledger}/attestations", allow("POST").post(store_attestations))
         .prefix("/v1/ledgers/{ledger}/attestations/", allow("GET, HEAD").get(read_attestations))

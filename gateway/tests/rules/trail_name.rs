@@ -29,6 +29,7 @@ const API: &[(&str, &str)] = &[
     ("authenticate", ""),
     ("gate", ""),
     ("explain", ""),
+    ("impact", ""),
     ("signatures/", "identity:ci"),
     ("attestations", ""),
     ("attestations/", "sha256:a172cedcae47474b615c54d510a5d84a8dea3032e958587430b413538be3f333"),

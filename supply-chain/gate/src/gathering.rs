@@ -9,6 +9,7 @@ use quorate_verdict::rule::Profile;
 
 use crate::error::Error;
 use crate::signed::Signed;
+use crate::vex::Statements;
 
 const ARTIFACTS_IN_FLIGHT: usize = 32;
 
@@ -41,6 +42,28 @@ impl Gathering<'_> {
     async fn run_part(&self, artifacts: &[Artifact], decisions: &mut [Decision]) -> Result<(), Error> {
         let notary = Notary::new(self.ledger.clone()).with_max_memory(self.policy.max_memory);
         let mut lookup = notary.lookup(artifacts).for_policy(self.policy);
+        self.decide(&mut lookup, artifacts, decisions).await?;
+        // The refusals stand until the statements are verified, so that a failure to read them lifts nothing.
+        if let Some(log) = self.log.filter(|_| !self.policy.vex.is_empty())
+            && decisions.iter().flat_map(|it| &it.refusals).any(|it| it.advisory.is_some())
+        {
+            let reviews = lookup.review(artifacts).await?;
+            let statements = Statements { policy: self.policy, ledger: self.ledger, log };
+            if statements.grant(&mut lookup, &reviews).await? {
+                let mut again: Vec<_> = artifacts.iter().map(Decision::new).collect();
+                self.decide(&mut lookup, artifacts, &mut again).await?;
+                decisions.swap_with_slice(&mut again);
+            }
+        }
+        Ok(())
+    }
+
+    async fn decide(
+        &self,
+        lookup: &mut Lookup,
+        artifacts: &[Artifact],
+        decisions: &mut [Decision],
+    ) -> Result<(), Error> {
         let mut reviews = Vec::new();
         let mut pending = Vec::new();
         for (review, decision) in lookup.review(artifacts).await?.into_iter().zip(decisions) {
@@ -50,13 +73,12 @@ impl Gathering<'_> {
                 pending.push(decision);
             }
         }
-        let (profiles, verifiers) =
-            futures::join!(self.profiles(&mut lookup, &reviews), self.verifiers(&reviews));
+        let (profiles, verifiers) = futures::join!(self.profiles(lookup, &reviews), self.verifiers(&reviews));
         let profiles = profiles?;
         for (position, (review, decision)) in reviews.iter().zip(&mut pending).enumerate() {
             decision.refusals = adverse_facts(self.policy, review, profiles.get(position));
         }
-        let support = self.support(&mut lookup, &reviews, &profiles, verifiers?).await?;
+        let support = self.support(lookup, &reviews, &profiles, verifiers?).await?;
         for (position, (review, decision)) in reviews.iter().zip(pending).enumerate() {
             // The digest stays the one that was asked about, even if a commit has only a record of `immudb_wrapper`.
             let sha256 = decision.sha256;

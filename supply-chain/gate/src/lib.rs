@@ -21,6 +21,7 @@ mod policy_file;
 mod results;
 mod signed;
 mod summary;
+mod vex;
 
 pub use error::{ConfigError, Error};
 pub use gate::{Gate, Report};

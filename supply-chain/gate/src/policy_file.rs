@@ -8,14 +8,18 @@ use std::num::NonZeroU16;
 use std::path::Path;
 use std::time::Duration;
 
+use quorate_core::hash::Hash;
 use quorate_core::name::LedgerName;
-use quorate_verdict::gate::{Action, ApprovalRule, AttestationRule, Components, GatePolicy, Mode};
+use quorate_verdict::Release;
+use quorate_verdict::gate::{Action, ApprovalRule, AttestationRule, Components, GatePolicy, Mode, VexRule};
 use serde::{Deserialize, Deserializer, de};
 
 use crate::error::ConfigError;
 
 /// Nodes sign an idle ledger again only after 10 seconds, and clocks differ.
 const MIN_MAX_AGE: Duration = Duration::from_secs(30);
+
+const VEX_MAX_AGE: Duration = Duration::from_secs(90 * 24 * 3_600);
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -38,6 +42,17 @@ struct File {
     attestations: Vec<AttestationRule>,
     #[serde(default)]
     exempt_images: Vec<String>,
+    #[serde(default)]
+    vex: Vec<Vex>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Vex {
+    keys: Vec<String>,
+    products: Vec<String>,
+    #[serde(default, deserialize_with = "duration")]
+    max_age: Option<Duration>,
 }
 
 #[derive(Deserialize)]
@@ -57,7 +72,7 @@ pub fn parse_policy(text: &str) -> Result<GatePolicy, String> {
     if toml::from_str::<toml::Table>(text).is_ok_and(|table| table.is_empty()) {
         return Err("the policy is empty; for the defaults, write mode = \"enforce\"".to_owned());
     }
-    let policy = toml::from_str::<File>(text).map_err(|error| error.to_string())?.into_policy();
+    let policy = toml::from_str::<File>(text).map_err(|error| error.to_string())?.into_policy()?;
     for (key, name) in [("ledger", policy.ledger.as_ref()), ("log", Some(&policy.log))] {
         name.map(|name| LedgerName::new(name)).transpose().map_err(|error| format!("{key}: {error}"))?;
     }
@@ -74,9 +89,9 @@ pub fn parse_policy(text: &str) -> Result<GatePolicy, String> {
 }
 
 impl File {
-    fn into_policy(self) -> GatePolicy {
+    fn into_policy(self) -> Result<GatePolicy, String> {
         let default = GatePolicy::default();
-        GatePolicy {
+        Ok(GatePolicy {
             ledger: self.ledger,
             log: self.log.unwrap_or(default.log),
             mode: self.mode.unwrap_or(default.mode),
@@ -90,8 +105,30 @@ impl File {
             approvals: Vec::from_iter(self.approvals),
             attestations: self.attestations,
             exempt_images: self.exempt_images,
+            vex: self.vex.iter().map(Vex::to_rule).collect::<Result<_, _>>()?,
             ..default
+        })
+    }
+}
+
+impl Vex {
+    fn to_rule(&self) -> Result<VexRule, String> {
+        if self.keys.is_empty() || self.products.is_empty() {
+            return Err("vex: list at least one key and one product".to_owned());
         }
+        let key = |id: &String| {
+            Hash::from_hex(&id.to_ascii_lowercase()).map_err(
+                |_| "vex: a key needs all 64 hex digits of the key_id that `quorate attest -o json` prints",
+            )
+        };
+        let product = |name: &String| {
+            Release::parse_product(name).map_err(|_| format!("vex: {name:?} is not the name of a product"))
+        };
+        Ok(VexRule {
+            keys: self.keys.iter().map(key).collect::<Result<_, _>>()?,
+            products: self.products.iter().map(product).collect::<Result<_, _>>()?,
+            max_age: self.max_age.unwrap_or(VEX_MAX_AGE),
+        })
     }
 }
 
@@ -196,6 +233,8 @@ mod tests {
             ("[[attestations]]\ntype = \"a:b\"\nsigners = []", "signers is empty"),
             ("[[attestations]]\ntype = \"a:b\"\nauthors = []", "authors is empty"),
             ("[[attestations]]\ntype = \"a:b\"\nref = \"refs/tags/*\"", "ref applies only"),
+            ("[[vex]]\nkeys = []\nproducts = ['shop']", "at least one key"),
+            ("[[vex]]\nkeys = ['psirt']\nproducts = ['shop']", "64 hex digits"),
             ("exempt_images = [\"auto\"]", "registry's host"),
             ("exempt_images = [\"*\"]", "registry's host"),
             ("exempt_images = [\"r.example*\"]", "registry's host"),

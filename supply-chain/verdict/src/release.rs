@@ -167,15 +167,32 @@ fn part(text: &str) -> Option<String> {
     (is_valid && text.chars().all(is_allowed)).then(|| text.to_ascii_lowercase())
 }
 
+/// Orders the leading numbers first, then a suffix such as `-rc1` before none, and one such as `+b7` after it.
+fn sort_key(version: &str) -> impl Ord {
+    fn runs(text: &str) -> Vec<(usize, &[u8])> {
+        let runs = text.as_bytes().chunk_by(|one, next| one.is_ascii_digit() == next.is_ascii_digit());
+        // Of two numbers without leading zeros, the longer one is larger.
+        runs.map(|run| match run.iter().position(|byte| *byte != b'0') {
+            Some(start) if run[0].is_ascii_digit() => (run.len() - start, &run[start..]),
+            Some(_) => (0, run),
+            None => (0, &run[..0]),
+        })
+        .collect()
+    }
+    let (numbers, suffix) =
+        version.split_at(version.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(version.len()));
+    let rank = match suffix.chars().next() {
+        None => Ordering::Equal,
+        Some('+' | '_') => Ordering::Greater,
+        Some(_) => Ordering::Less,
+    };
+    (runs(numbers.trim_end_matches('.')), rank, runs(suffix), version)
+}
+
 /// By product, and then from the oldest version to the newest.
 impl Ord for Release {
     fn cmp(&self, other: &Self) -> Ordering {
-        // Maven's order accepts any text, compares numbers as numbers, and puts 2.5-rc1 before 2.5.
-        let by_version = || quorate_versions::compare("maven", &self.version, &other.version);
-        self.product
-            .cmp(&other.product)
-            .then_with(|| by_version().unwrap_or(Ordering::Equal))
-            .then_with(|| self.version.cmp(&other.version))
+        (&self.product, sort_key(&self.version)).cmp(&(&other.product, sort_key(&other.version)))
     }
 }
 
@@ -260,8 +277,20 @@ mod tests {
 
     #[test]
     fn releases_are_ordered_by_product_and_version() {
-        let ordered =
-            ["a@9", "b@2.4.1", "b@2.5.0-rc1", "b@2.5.0", "b@2.9", "b@2.10", "b@2027.01.09"].map(release);
+        let ordered = [
+            "a@9",
+            "b@2.4.1",
+            "b@2.5.0-dev",
+            "b@2.5.0-rc2",
+            "b@2.5.0-rc10",
+            "b@2.5.0",
+            "b@2.5.0+b1",
+            "b@2.5.0.1",
+            "b@2.9",
+            "b@2.10",
+            "b@2027.01.09",
+        ]
+        .map(release);
         assert!(ordered.is_sorted_by(|one, next| one < next));
     }
 }

@@ -17,7 +17,7 @@ use crate::process::StopSignal;
 use crate::session::Session;
 
 #[derive(Debug, clap::Args)]
-#[group(id = "following", requires = "follow", conflicts_with_all = ["subjects", "name", "vex", "vex_author", "admission"])]
+#[group(id = "following", requires = "follow", conflicts_with_all = ["subjects", "name", "vex", "vex_author", "admission", "admission_cacert", "admission_token_file"])]
 pub(super) struct Args {
     /// Keep running, and print an event when a release becomes affected or clear, an exception is about to expire, or the imports
     /// have stopped (docs/releases.md)
@@ -65,8 +65,7 @@ pub(super) async fn run(
         feed_max_age: args.feed_max_age,
     };
     let (target, journal) = (copy.artifacts_target(session).await?, journal(session, args, product)?);
-    let follower =
-        Follower::new(session.ledger.clone(), target, watch, &journal, args.after)?.with_webhook(webhook);
+    let follower = Follower::new(session.ledger.clone(), target, watch, webhook, &journal, args.after)?;
     let mut stop = StopSignal::listen()?;
     session.output.hint(&format!(
         "following the ledger {} with the journal {}; Ctrl-C stops",
@@ -104,14 +103,18 @@ fn journal(session: &Session, args: &Args, product: Option<&ReleaseFilter>) -> R
 
 fn describe(event: &Event) -> String {
     let sentence = match &event.news {
-        News::ReleaseAffected { release, status, causes, fixed_in } => {
+        News::ReleaseAffected { release, status, causes, fixed_in, fix_approved } => {
             let causes = if causes.is_empty() { String::new() } else { format!(" ({})", causes.join(", ")) };
-            let fix = fixed_in.as_ref().map(|it| format!("; fixed in {it}")).unwrap_or_default();
+            let doubt = if *fix_approved == Some(true) { "" } else { " (not approved)" };
+            let fix = fixed_in.as_ref().map(|it| format!("; fixed in {it}{doubt}")).unwrap_or_default();
             format!("{release} is {status}{causes}{fix}")
         }
         News::ReleaseClear { release } => format!("{release} is no longer refused"),
         News::ExceptionExpiring { advisory, subject, expires_at } => {
             format!("the exception of {subject} from {advisory} ends at {expires_at}")
+        }
+        News::LedgerUnreadable { since, reason } => {
+            format!("no change could be seen since {since}: {reason}")
         }
         News::FeedStale { last_import } => format!("no import has added a range since {last_import}"),
     };

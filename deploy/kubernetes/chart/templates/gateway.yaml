@@ -75,6 +75,7 @@ spec:
             {{- end }}
           env:
             - {{ include "quorate.podAddresses" . }}
+            - {name: TMPDIR, value: /var/lib/quorate}
             {{- range $pods.env }}
             - {{ toJson . }}
             {{- end }}

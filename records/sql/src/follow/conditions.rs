@@ -1,10 +1,11 @@
 //! Finds what is worth an event in one state of a ledger.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_base::time::rfc3339;
 use quorate_client::{Ledger, Micros};
+use quorate_core::display::shorten;
 use quorate_keys::registry::RANGE;
 use quorate_notary::{Notary, ReleaseFilter};
 
@@ -13,6 +14,10 @@ use crate::cell::Cell;
 use crate::error::Error;
 use crate::impact::{Impact, ReleaseState, has_prefix};
 use crate::snapshot::Snapshot;
+
+/// A builder could otherwise make an event too large for its receiver, which would hold up all later ones.
+const MAX_CAUSES: usize = 100;
+const MAX_CAUSE_CHARS: usize = 200;
 
 /// What a follower reports.
 #[derive(Debug, Clone)]
@@ -40,7 +45,13 @@ impl Watch {
             (true, affected) => News::ReleaseAffected {
                 release: state.release.to_string(),
                 status: state.status.to_owned(),
-                causes: affected.map(|it| it.causes.clone()).unwrap_or_default(),
+                causes: affected
+                    .iter()
+                    .flat_map(|it| &it.causes)
+                    .take(MAX_CAUSES)
+                    .map(|it| shorten(it, MAX_CAUSE_CHARS))
+                    .collect(),
+                fix_approved: affected.and_then(|it| it.fix_approved),
                 fixed_in: affected.and_then(|it| it.fixed_in.as_ref()).map(ToString::to_string),
             },
         };
@@ -54,9 +65,8 @@ impl Watch {
         let (mut of_artifacts, mut of_products) =
             (notary.exceptions().await?, notary.product_exceptions().await?);
         if let Some(filter) = &self.product {
-            of_artifacts.retain(|exception| {
-                impact.artifacts.iter().any(|it| it.digest == exception.artifact.to_string())
-            });
+            let digests: BTreeSet<_> = impact.artifacts.iter().map(|it| &it.digest).collect();
+            of_artifacts.retain(|exception| digests.contains(&exception.artifact.to_string()));
             of_products.retain(|exception| exception.product == filter.product());
         }
         let all = of_artifacts

@@ -19,7 +19,7 @@ pub enum FollowError {
     #[error("another process is following with the journal {}", .0.display())]
     Locked(PathBuf),
     /// The file is damaged, or belongs to something else.
-    #[error("{} is not a journal of this ledger and product", .0.display())]
+    #[error("{} is not a journal for this ledger, product and use of a webhook", .0.display())]
     NotAJournal(PathBuf),
     /// The journal cannot repeat the events after a cursor.
     #[error("the journal can continue only after the cursors {first} to {last}")]

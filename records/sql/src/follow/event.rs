@@ -27,13 +27,21 @@ pub struct Event {
 #[expect(missing_docs, reason = "docs/documents.md describes the fields")]
 pub enum News {
     /// Gates refuse an artifact of the release, or do so for a new reason.
-    ReleaseAffected { release: String, status: String, causes: Vec<String>, fixed_in: Option<String> },
+    ReleaseAffected {
+        release: String,
+        status: String,
+        causes: Vec<String>,
+        fixed_in: Option<String>,
+        fix_approved: Option<bool>,
+    },
     /// They no longer refuse any.
     ReleaseClear { release: String },
     /// `subject` is `hash:HEX` or the name of a product.
     ExceptionExpiring { advisory: String, subject: String, expires_at: String },
     /// No import has added a range since that time.
     FeedStale { last_import: String },
+    /// The follower has been blind for some minutes.
+    LedgerUnreadable { since: String, reason: String },
 }
 
 impl News {
@@ -49,6 +57,7 @@ impl News {
                 (format!("exception {subject} {advisory}"), vec![expires_at])
             }
             Self::FeedStale { last_import } => ("stale feed".to_owned(), vec![last_import]),
+            Self::LedgerUnreadable { since, .. } => ("unreadable ledger".to_owned(), vec![since]),
         }
     }
 }

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use quorate_base::service::Backoff;
 use quorate_base::time::clock::{self, Deadline, Stopwatch};
-use quorate_client::{CheckpointOptions, Ledger, TreeSize};
+use quorate_base::time::rfc3339;
+use quorate_client::{Ledger, Micros, ReadOptions, TreeSize};
 
 use super::conditions::Watch;
 use super::error::FollowError;
-use super::event::Event;
+use super::event::{Event, News};
 use super::journal::Journal;
 use super::webhook::Webhook;
 use crate::error::Error;
@@ -19,6 +20,8 @@ use crate::mirror::{Mirror, Target};
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Exceptions expire, and feeds go stale, without a write.
 const IDLE_INTERVAL: Duration = Duration::from_secs(30);
+/// After this time without a usable state, the silence itself is an event.
+const PATIENCE: Duration = Duration::from_secs(300);
 const LONGEST_RETRY: Duration = Duration::from_secs(60);
 
 /// What a follower tells its caller.
@@ -40,9 +43,12 @@ pub struct Follower {
     shown: u64,
     /// The size at the last evaluation, and when the next is due even without a write.
     evaluated: Option<(TreeSize, Deadline)>,
+    /// Since when no state has been usable, and when to say so unless that was done.
+    blind: Option<(Micros, Option<Deadline>)>,
     webhook: Option<Webhook>,
     retries: Backoff,
-    next_attempt: Deadline,
+    /// After a failure of the webhook.
+    next_attempt: Option<Deadline>,
 }
 
 impl Follower {
@@ -54,12 +60,21 @@ impl Follower {
         ledger: Ledger,
         copy: Target,
         watch: Watch,
+        webhook: Option<Webhook>,
         journal: &Path,
         after: Option<u64>,
     ) -> Result<Self, FollowError> {
-        let mut journal =
-            Journal::open(journal, ledger.name(), watch.product.as_ref().map(ToString::to_string))?;
-        after.map(|cursor| journal.set_delivered(cursor)).transpose()?;
+        let mut journal = Journal::open(
+            journal,
+            ledger.name(),
+            watch.product.as_ref().map(ToString::to_string),
+            webhook.is_some(),
+        )?;
+        // A cursor never skips an event that was not delivered.
+        if let Some(cursor) = after.filter(|cursor| !(journal.delivered()..=journal.last()).contains(cursor))
+        {
+            journal.set_delivered(cursor)?;
+        }
         let (shown, retries) = (journal.delivered(), Backoff::new(INTERVAL, LONGEST_RETRY));
         Ok(Self {
             ledger,
@@ -68,62 +83,70 @@ impl Follower {
             journal,
             shown,
             evaluated: None,
-            webhook: None,
+            blind: None,
+            webhook,
             retries,
-            next_attempt: Deadline::after(Duration::ZERO),
+            next_attempt: None,
         })
-    }
-
-    /// Also posts each event.
-    #[must_use]
-    pub fn with_webhook(self, webhook: Option<Webhook>) -> Self {
-        Self { webhook, ..self }
     }
 
     /// Follows until it fails. An outage of the cluster or of the webhook is only a delay, which is reported when it begins.
     ///
     /// # Errors
-    /// Those of `report`, and of [`Follower::step`].
+    /// Those of [`Follower::step`].
     pub async fn run<E: From<FollowError>>(
         mut self,
         mut report: impl FnMut(Update<'_>) -> Result<(), E>,
     ) -> Result<Infallible, E> {
-        let mut was_delayed = false;
         loop {
             let watch = Stopwatch::start();
-            let delay = self.step(|event| report(Update::Event(event))).await?;
-            if let Some(delay) = delay.as_deref().filter(|_| !was_delayed) {
-                report(Update::Delay(delay))?;
-            }
-            was_delayed = delay.is_some();
+            self.step(&mut report).await?;
             // A large and busy ledger takes at most half of a CPU.
             tokio::time::sleep(watch.elapsed().max(INTERVAL)).await;
         }
     }
 
-    /// Evaluates the ledger if it may have changed, and delivers what is pending. Returns what delays the events, if anything does.
+    /// Evaluates the ledger if it may have changed, and delivers what is pending.
     ///
     /// # Errors
-    /// Those of `show`, and [`FollowError`] for anything but an outage.
+    /// Those of `report`, and [`FollowError`] for anything but an outage.
     pub async fn step<E: From<FollowError>>(
         &mut self,
-        mut show: impl FnMut(&Event) -> Result<(), E>,
-    ) -> Result<Option<String>, E> {
-        let delay = match self.evaluate().await {
-            Err(FollowError::Copy(error)) if error.is_outage() => Some(error.to_string()),
-            result => result?.map(str::to_owned),
+        mut report: impl FnMut(Update<'_>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let evaluated = match self.evaluate().await {
+            Err(FollowError::Copy(error)) if error.is_outage() => Ok(Some(error.to_string())),
+            result => result.map(|delay| delay.map(str::to_owned)),
         };
+        match (&evaluated, self.blind) {
+            (Ok(None), _) => self.blind = None,
+            (Ok(Some(delay)), None) => {
+                self.blind = Some((clock::now(), Some(Deadline::after(PATIENCE))));
+                report(Update::Delay(delay))?;
+            }
+            (Ok(Some(delay)), Some((since, Some(due)))) if due.remaining().is_none() => {
+                self.blind = Some((since, None));
+                let news = News::LedgerUnreadable { since: rfc3339(since), reason: delay.clone() };
+                let size = self.evaluated.map_or(0, |(size, _)| size.get());
+                self.journal.announce(news, size, clock::now()).map_err(FollowError::from)?;
+            }
+            _ => {}
+        }
         while let Some(event) = self.journal.after(self.shown) {
-            show(event)?;
+            report(Update::Event(event))?;
             self.shown += 1;
         }
-        Ok(self.deliver().await?.or(delay))
+        if let Some(delay) = self.deliver().await? {
+            report(Update::Delay(&delay))?;
+        }
+        Ok(evaluated.map(drop)?)
     }
 
     /// Returns why the state says nothing, if it does not.
     async fn evaluate(&mut self) -> Result<Option<&'static str>, FollowError> {
-        let size =
-            self.ledger.checkpoint(CheckpointOptions::latest()).await.map_err(Error::from)?.checkpoint().size;
+        // A replica that is behind, or that lies, must not be able to keep the follower silent.
+        let current = self.ledger.for_verdicts().current_checkpoint(ReadOptions::new().linearizable()).await;
+        let size = current.map_err(Error::from)?.checkpoint().size;
         if self.evaluated.is_some_and(|(before, due)| before == size && due.remaining().is_some()) {
             return Ok(None);
         }
@@ -138,6 +161,7 @@ impl Follower {
         if let Some(filter) = &self.watch.product
             && !impact.retain(filter)
             && self.evaluated.is_none()
+            && self.journal.last() == 0
         {
             return Err(FollowError::NoRelease(filter.to_string()));
         }
@@ -148,22 +172,24 @@ impl Follower {
         Ok(None)
     }
 
-    /// Returns why an event is still pending, if one is.
+    /// Returns why the webhook has begun to fail, if it has.
     async fn deliver(&mut self) -> Result<Option<String>, FollowError> {
         let Some(webhook) = &self.webhook else {
             return self.journal.set_delivered(self.shown).map(|()| None);
         };
-        if self.next_attempt.remaining().is_some() {
-            return Ok(Some("the webhook has failed".to_owned()));
+        if self.next_attempt.is_some_and(|due| due.remaining().is_some()) {
+            return Ok(None);
         }
         let (mut cursor, mut failure) = (self.journal.delivered(), None);
         while let Some(event) = self.journal.after(cursor) {
             if let Err(problem) = webhook.post(event).await {
-                failure = Some(format!("the webhook did not accept the event {}: {problem}", event.cursor));
-                self.next_attempt = Deadline::after(self.retries.next_delay());
+                let is_new = self.next_attempt.replace(Deadline::after(self.retries.next_delay())).is_none();
+                failure = is_new
+                    .then(|| format!("the webhook did not accept the event {}: {problem}", event.cursor));
                 break;
             }
             self.retries.reset();
+            self.next_attempt = None;
             cursor += 1;
         }
         self.journal.set_delivered(cursor)?;

@@ -10,6 +10,7 @@ use quorate_base::time::rfc3339;
 use quorate_client::Micros;
 use quorate_client::files::{FileError, write_atomically};
 use quorate_core::hash::sha256;
+use quorate_notary::Release;
 use serde::{Deserialize, Serialize};
 
 use super::error::FollowError;
@@ -31,6 +32,8 @@ struct State {
     format: u32,
     ledger: String,
     product: Option<String>,
+    /// A run without the webhook must not take its events.
+    has_webhook: bool,
     /// By [topic](News::topic), the facts that held in the last state.
     known: BTreeMap<String, BTreeSet<String>>,
     /// The cursor before the first of `events`.
@@ -40,7 +43,12 @@ struct State {
 }
 
 impl Journal {
-    pub(super) fn open(path: &Path, ledger: &str, product: Option<String>) -> Result<Self, FollowError> {
+    pub(super) fn open(
+        path: &Path,
+        ledger: &str,
+        product: Option<String>,
+        has_webhook: bool,
+    ) -> Result<Self, FollowError> {
         // The journal itself is replaced by every write, so it cannot hold the lock.
         let lock_path = path.with_added_extension("lock");
         let lock = options(Readers::Owner)
@@ -51,14 +59,19 @@ impl Journal {
             TryLockError::WouldBlock => FollowError::Locked(path.to_owned()),
             TryLockError::Error(error) => FileError::io("lock", &lock_path)(error).into(),
         })?;
-        let is_own = |it: &State| it.format == FORMAT && it.ledger == ledger && it.product == product;
+        let is_own = |it: &State| {
+            it.format == FORMAT
+                && it.ledger == ledger
+                && it.product == product
+                && it.has_webhook == has_webhook
+        };
         let state = match std::fs::read(path) {
             Ok(bytes) => serde_json::from_slice(&bytes)
                 .ok()
                 .filter(is_own)
                 .ok_or_else(|| FollowError::NotAJournal(path.to_owned()))?,
             Err(error) if error.kind() == ErrorKind::NotFound => {
-                State { format: FORMAT, ledger: ledger.to_owned(), product, ..State::default() }
+                State { format: FORMAT, ledger: ledger.to_owned(), product, has_webhook, ..State::default() }
             }
             Err(error) => return Err(FileError::io("read", path)(error).into()),
         };
@@ -66,7 +79,17 @@ impl Journal {
     }
 
     /// Adds an event for each of these conditions that is news.
-    pub(super) fn record(&mut self, conditions: Vec<News>, size: u64, now: Micros) -> Result<(), FileError> {
+    pub(super) fn record(
+        &mut self,
+        mut conditions: Vec<News>,
+        size: u64,
+        now: Micros,
+    ) -> Result<(), FileError> {
+        // A retraction can remove a whole release.
+        let topics: BTreeSet<_> = conditions.iter().map(|it| it.topic().0).collect();
+        let gone =
+            self.state.known.keys().filter(|topic| !topics.contains(*topic) && Release::parse(topic).is_ok());
+        conditions.extend(gone.map(|release| News::ReleaseClear { release: release.clone() }));
         let mut known = BTreeMap::new();
         for news in conditions {
             let (topic, facts) = news.topic();
@@ -76,15 +99,24 @@ impl Journal {
                 None => !facts.is_empty(),
             };
             if is_news {
-                let (cursor, time, ledger) =
-                    ((self.last() + 1).to_string(), rfc3339(now), self.state.ledger.clone());
-                let id = sha256(&[format!("{cursor} {time} {ledger} {topic}").as_bytes()]).to_string();
-                self.state.events.push_back(Event { cursor, id, time, ledger, size: size.to_string(), news });
+                self.push(news, size, now);
             }
             known.extend((!facts.is_empty()).then_some((topic, facts)));
         }
         // Every event changes what is known.
         if std::mem::replace(&mut self.state.known, known) == self.state.known { Ok(()) } else { self.save() }
+    }
+
+    /// Adds an event that is not about a state of the ledger.
+    pub(super) fn announce(&mut self, news: News, size: u64, now: Micros) -> Result<(), FileError> {
+        self.push(news, size, now);
+        self.save()
+    }
+
+    fn push(&mut self, news: News, size: u64, now: Micros) {
+        let (cursor, time, ledger) = ((self.last() + 1).to_string(), rfc3339(now), self.state.ledger.clone());
+        let id = sha256(&[format!("{cursor} {time} {ledger} {}", news.topic().0).as_bytes()]).to_string();
+        self.state.events.push_back(Event { cursor, id, time, ledger, size: size.to_string(), news });
     }
 
     /// The cursor of the newest event.

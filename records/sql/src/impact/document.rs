@@ -33,6 +33,18 @@ pub struct ImpactReport {
 }
 
 impl Snapshot {
+    /// The first of these subjects that names an advisory which the ledger has never had.
+    pub async fn unknown_advisory<'a>(&mut self, subjects: &[&'a Subject]) -> Result<Option<&'a str>, Error> {
+        for subject in subjects {
+            if let Subject::Advisory(id) = subject
+                && !self.has_advisory(id).await?
+            {
+                return Ok(Some(id));
+            }
+        }
+        Ok(None)
+    }
+
     /// Completes a result of [`Snapshot::impact`]. Each `unmatched` subject gets a warning, with what the user may have meant.
     pub async fn report(
         &mut self,

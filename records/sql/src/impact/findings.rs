@@ -78,7 +78,7 @@ impl<'a> Tally<'a> {
         if summary.is_some_and(|it| !it.kind.as_deref().is_some_and(is_package)) {
             let key = profile.review.artifact.sha256;
             let labels = profile.identities.iter().filter_map(Release::of).collect();
-            self.releases.add(key, name.as_deref(), labels, &decision, self.with_sbom.contains(&key));
+            self.releases.add(key, name.as_deref(), labels, &decision, sboms(profile).next().is_some());
         }
         if let Some(matched) = self.selection.find(profile) {
             findings.insert(0, self.finding(&profile.review, &matched, decision.verdict()));

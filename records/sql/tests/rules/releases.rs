@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_base::time::clock;
 use quorate_client::{Micros, PutOptions, Transaction};
-use quorate_mirror::follow::{Event, FollowError, Follower, News, Watch};
+use quorate_mirror::follow::{Event, FollowError, Follower, News, Update, Watch};
 use quorate_mirror::{Impact, Target};
 use quorate_notary::rule::AdvisoryRange;
 use quorate_notary::{Artifact, Claim, NotarizeOptions, Package, ProductScope, Release};
@@ -52,6 +52,7 @@ impl Sample {
             self.ledger.clone(),
             Target::Sqlite(self.path("artifacts.db")),
             watch,
+            None,
             &self.path("journal"),
             after,
         )
@@ -67,11 +68,12 @@ fn fixes(impact: &Impact) -> Vec<String> {
 
 async fn events(follower: &mut Follower) -> Vec<Event> {
     let mut events = Vec::new();
-    let show = |event: &Event| {
+    let show = |update: Update<'_>| {
+        let Update::Event(event) = update else { panic!("{update:?}") };
         events.push(event.clone());
         Ok::<_, FollowError>(())
     };
-    assert_eq!(follower.step(show).await.unwrap(), None);
+    follower.step(show).await.unwrap();
     events
 }
 
@@ -83,6 +85,7 @@ async fn news(follower: &mut Follower) -> Vec<String> {
         News::ReleaseClear { release } => format!("{} {release} clear", event.cursor),
         News::ExceptionExpiring { subject, .. } => format!("{} {subject} expiring", event.cursor),
         News::FeedStale { .. } => format!("{} stale", event.cursor),
+        News::LedgerUnreadable { reason, .. } => reason,
     };
     events(follower).await.into_iter().map(describe).collect()
 }
@@ -172,7 +175,8 @@ async fn each_change_is_one_event_and_a_restart_repeats_only_what_was_not_delive
 
     sample.untrust("pkg:npm/a@<1.5", Some("A-2")).await;
     let mut refused = None;
-    let refuse = |event: &Event| {
+    let refuse = |update: Update<'_>| {
+        let Update::Event(event) = update else { panic!("{update:?}") };
         refused = Some(event.clone());
         Err(FollowError::Webhook("is closed"))
     };

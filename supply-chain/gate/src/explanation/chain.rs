@@ -18,6 +18,7 @@ use quorate_verdict::gate::{Decision, Enforcement};
 use super::report::{Advisory, Authorship, Exemption, Explained, Explanation, StoredDocument, Withdrawal};
 use crate::error::Error;
 use crate::gate::Gate;
+use crate::vex::Statements;
 
 impl Gate {
     /// Decides as [`Gate::check`] does, and reads who caused each refusal. `argument` is how the user named the artifacts, for the
@@ -32,6 +33,8 @@ impl Gate {
         let all = [artifacts.all(), artifacts.subjects()].concat();
         let mut lookup = notary.lookup(&all).with_signers();
         let reviews = lookup.review(&all).await?;
+        let log = self.client.ledger(&self.policy().log);
+        Statements { policy: self.policy(), ledger: &ledger, log: &log }.grant(&mut lookup, &reviews).await?;
         let profiles = lookup.examine(&reviews).await?;
         let authors = Authors::read(&ledger, &lookup, &profiles).await?;
         drop(lookup);

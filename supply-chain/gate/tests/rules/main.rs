@@ -10,3 +10,4 @@ mod records;
 mod refusals;
 mod retention;
 mod support;
+mod vex;

@@ -141,6 +141,8 @@ impl<'a> Candidates<'a> {
             ranges: ranges.into_iter().collect(),
             is_withdrawn: record.is_withdrawn,
             is_complete,
+            // A malformed field may have said that it is malware.
+            is_vulnerability: !record.is_malware && record.flaws.is_empty(),
             is_named: false,
             ecosystems,
         }

@@ -254,7 +254,7 @@ pub(super) fn range_of(
     let advisory = id.map_or_else(|| default_id(&range, status), str::to_owned);
     let reason =
         attribute(Record::REASON).unwrap_or_default().chars().take(AdvisoryRange::MAX_REASON_CHARS).collect();
-    let stated = AdvisoryRange { advisory, range, status, modified: None, reason };
+    let stated = AdvisoryRange { advisory, range, status, modified: None, vulnerability: false, reason };
     check_stored_form(std::slice::from_ref(&stated), 0)?;
     Ok(Some(stated))
 }

@@ -27,6 +27,7 @@ mod releases;
 mod replay;
 mod retract;
 mod review;
+mod rewrites;
 mod survey;
 mod write;
 mod writers;

@@ -7,6 +7,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_client::{Error as ClientError, Hash, LogIndex, Precondition, Transaction};
+use quorate_verdict::gate::VexDocument;
+use quorate_verdict::is_of_type;
 use quorate_verdict::rule::{
     AdvisoryRange, Contents, Document, LostArtifact, LostFacts, Origin, Profile, Review,
 };
@@ -299,6 +301,13 @@ impl Reapplied {
                 self.manual
                     .push(format!("{} was retracted, and counts again: run `{command}`", document.name()));
             }
+        }
+        let is_vex = |it: &&Document| matches!(&it.contents, Contents::Other(predicate) if is_of_type(&predicate.kind, VexDocument::TYPE));
+        for document in then.iter().filter(is_own).filter(is_vex).filter(|it| !is_in(now_documents, it)) {
+            self.manual.push(format!(
+                "{} of {key} was lost, and may have ended a VEX statement: store it again",
+                document.name()
+            ));
         }
         // A key without a value cannot be deleted, but its deletion had also ended earlier signatures.
         if lost.was_deleted && now.is_none_or(|now| now.review.own.written.is_none()) {

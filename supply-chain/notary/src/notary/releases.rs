@@ -68,10 +68,8 @@ impl Notary {
         };
         let mut recorded = self.notarize(artifacts, &options).await?;
         // This comes last, so that a release is never published with artifacts that lack the approver's record.
-        if earlier.is_none_or(|it| it.digests != digests) {
-            let value = ApprovedRelease::encode(release, &digests);
-            self.replace(&lookup, release, release.key(), Some(value.into()), &mut recorded).await?;
-        }
+        let value = ApprovedRelease::encode(release, &digests);
+        self.replace(&lookup, release, release.key(), Some(value.into()), &mut recorded).await?;
         Ok(recorded)
     }
 
@@ -85,10 +83,14 @@ impl Notary {
         if public_reason.is_some_and(|it| it.chars().count() > ApprovedRelease::MAX_PUBLIC_REASON) {
             return Err(ReleaseError::ReasonTooLong.into());
         }
-        let mut recorded = self.untrust(&vec![release.artifact()].into(), claim).await?;
         let mut lookup = Lookup::new(self).quiet();
-        // Without a new reason, that of an earlier withdrawal must not be shown again.
-        if lookup.complete(|facts| facts.public_reason(release)).await?.as_deref() != public_reason {
+        // No failure of this read may block the withdrawal.
+        let before = lookup.judge(&[release.artifact()]).await;
+        let mut recorded = self.untrust(&vec![release.artifact()].into(), claim).await?;
+        let was_withdrawn = before?.iter().any(|it| it.standing.is_some());
+        // The reason of a withdrawal that was lifted must not be shown again.
+        let earlier = lookup.complete(|facts| facts.public_reason(release)).await?;
+        if public_reason.is_some() || (earlier.is_some() && !was_withdrawn) {
             let value = public_reason.map(|text| Bytes::copy_from_slice(text.as_bytes()));
             self.replace(&lookup, release, release.reason_key(), value, &mut recorded).await?;
         }

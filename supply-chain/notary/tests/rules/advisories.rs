@@ -79,6 +79,7 @@ async fn an_advisory_is_found_with_one_call_for_each_page_of_the_ledger() {
         ranges: PackageRange::parse(&format!("pkg:npm/p{number}@*")).unwrap().into_iter().collect(),
         is_withdrawn: false,
         is_complete: true,
+        is_vulnerability: false,
         is_named: false,
         ecosystems: Vec::new(),
     };

@@ -116,6 +116,11 @@ impl Document {
         &self.bytes
     }
 
+    /// The text of the statement, which is what its signatures cover.
+    pub fn payload(&self) -> &[u8] {
+        self.envelope.as_ref().map_or(&self.bytes, |envelope| &envelope.payload.0)
+    }
+
     /// The statement in it.
     pub const fn statement(&self) -> &Statement {
         &self.statement

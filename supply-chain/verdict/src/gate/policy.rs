@@ -42,6 +42,8 @@ pub struct GatePolicy {
     pub components_need_approvals: bool,
     /// An artifact must meet all of these.
     pub attestations: Vec<AttestationRule>,
+    /// Whose VEX statements act as exceptions.
+    pub vex: Vec<VexRule>,
     /// Patterns of image repositories: see [`GatePolicy::exempts_repository`].
     pub exempt_images: Vec<String>,
 }
@@ -115,6 +117,17 @@ pub struct AttestationRule {
     pub builder: Option<String>,
 }
 
+/// The keys whose VEX statements count for some products.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct VexRule {
+    /// The IDs of the keys.
+    pub keys: BTreeSet<Hash>,
+    /// The products, as [`Release::product`](crate::Release::product) spells them.
+    pub products: Vec<String>,
+    /// How long a statement counts.
+    pub max_age: Duration,
+}
+
 impl Default for GatePolicy {
     fn default() -> Self {
         Self {
@@ -131,6 +144,7 @@ impl Default for GatePolicy {
             approvals: Vec::new(),
             components_need_approvals: false,
             attestations: Vec::new(),
+            vex: Vec::new(),
             exempt_images: Vec::new(),
         }
     }
@@ -173,7 +187,9 @@ impl GatePolicy {
 
     /// Whether it depends on the registered Sigstore signers.
     pub fn needs_log(&self) -> bool {
-        self.needs_signatures() || self.attestations.iter().any(AttestationRule::accepts_signers)
+        self.needs_signatures()
+            || !self.vex.is_empty()
+            || self.attestations.iter().any(AttestationRule::accepts_signers)
     }
 
     /// Whether attestations can speak for an artifact. Those that speak against it are part of its profile.

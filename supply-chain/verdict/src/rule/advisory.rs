@@ -27,6 +27,9 @@ pub struct AdvisoryRange {
     /// The date of the feed's record that listed it; `None` if it was typed by hand.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "micros")]
     pub modified: Option<Micros>,
+    /// Whether the feed's record is known not to be about malware, so that a VEX statement can override the range.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub vulnerability: bool,
     /// Why; may be empty. It is the writer's text, so escape it before displaying it.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,

@@ -120,8 +120,7 @@ impl Examination<'_> {
             let contents = Contents::Lost("cannot be read, and may have been a version range".to_owned());
             Document::new(Origin::Erased, AdvisoryRange::key(package).to_string(), *index, contents)
         }));
-        let exempt =
-            Exempt { digests: artifact.content_digests().collect(), ..Exempt::of(artifact, &facts.view) };
+        let exempt = Exempt::of_contents(artifact, &facts.grants, &facts.view);
         for document in &mut documents {
             self.apply_exceptions(&exempt, &mut document.contents);
         }

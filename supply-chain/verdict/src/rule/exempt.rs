@@ -1,4 +1,4 @@
-//! Which exceptions an artifact may use: those of its digests, and those of its product.
+//! Which exceptions an artifact may use: those of its digests, those of its product, and those that a gate has verified.
 //!
 //! A builder chooses the name of a release, so the name alone selects nothing. The exception of a product also requires that an
 //! accepted author has stated that name in a record of the checked artifact itself.
@@ -39,11 +39,20 @@ pub struct ProductException {
     pub reason: String,
 }
 
+/// An exception that is not in the ledger, but in a signed statement. It overrides only an imported vulnerability.
+#[derive(Debug, Clone)]
+pub struct Grant {
+    pub(crate) exception: Exception,
+    /// As [`ProductException::components`]; empty for all.
+    pub(crate) components: Vec<String>,
+}
+
 /// What selects the exceptions for one search.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Exempt {
     pub(super) digests: Vec<Hash>,
     pub(super) label: Option<Label>,
+    pub(super) grants: Vec<Grant>,
 }
 
 /// The product that the trusted records of an artifact name.
@@ -73,11 +82,8 @@ impl ProductException {
             .filter(|it: &Self| Self::key(&it.product, &it.advisory).to_string() == key)
     }
 
-    /// Spellings must be equal, because [`Package::matches`] errs on the side of matching.
     pub(super) fn names(&self, package: &Package) -> bool {
-        [package.to_string(), package.with_version("").to_string()]
-            .iter()
-            .any(|url| self.components.contains(url))
+        is_listed(package, &self.components)
     }
 
     /// The exception of the labelled artifact, if an accepted author has labelled it. `needs` gets the authors that are not known.
@@ -106,21 +112,41 @@ impl ProductException {
     }
 }
 
+/// Spellings must be equal, because [`Package::matches`] errs on the side of matching.
+fn is_listed(package: &Package, urls: &[String]) -> bool {
+    [package.to_string(), package.with_version("").to_string()].iter().any(|url| urls.contains(url))
+}
+
 impl Exempt {
-    /// Those of an artifact that is checked. The digest of a component is only the claim of an SBOM, so it selects none.
-    pub(super) fn of(artifact: &Artifact, view: &View) -> Self {
-        match artifact.kind {
-            Kind::Component => Self::default(),
-            _ => Self {
-                digests: artifact.content_digests().collect(),
-                label: Label::of(artifact.sha256, view),
-            },
+    /// For an artifact that is checked. The digest of a component is only the claim of an SBOM, so it selects none.
+    pub(super) fn of(artifact: &Artifact, grants: &BTreeMap<Hash, Vec<Grant>>) -> Self {
+        if artifact.kind == Kind::Component {
+            return Self::default();
         }
+        let grants = grants.get(&artifact.sha256).cloned().unwrap_or_default();
+        Self { digests: artifact.content_digests().collect(), label: None, grants }
+    }
+
+    /// For the components of that artifact. Only these can use the exception of a product, because a builder could otherwise free
+    /// the refused package itself by adding it to the product.
+    pub(super) fn of_contents(artifact: &Artifact, grants: &BTreeMap<Hash, Vec<Grant>>, view: &View) -> Self {
+        let label = Label::of(artifact.sha256, view).filter(|_| artifact.kind != Kind::Component);
+        Self { digests: artifact.content_digests().collect(), label, ..Self::of(artifact, grants) }
     }
 
     #[must_use]
     pub(super) fn with(&self, digest: Option<Hash>) -> Self {
-        Self { digests: self.digests.iter().copied().chain(digest).collect(), label: self.label.clone() }
+        let mut exempt = self.clone();
+        exempt.digests.extend(digest);
+        exempt
+    }
+
+    pub(super) fn granted(&self, advisory: &str, package: &Package) -> Option<Exception> {
+        let applies = |it: &&Grant| {
+            it.exception.advisory == advisory
+                && (it.components.is_empty() || is_listed(package, &it.components))
+        };
+        self.grants.iter().find(applies).map(|it| it.exception.clone())
     }
 }
 

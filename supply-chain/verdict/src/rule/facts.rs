@@ -12,7 +12,7 @@ use quorate_keys::registry::{ATTESTATION, INDEXED, MIGRATED_AND_SEALED, RETRACTI
 
 use super::advisory::{Exception, StatedRange};
 use super::aliases::Aliases;
-use super::exempt::{Exempt, ProductException, Transactions};
+use super::exempt::{Exempt, Grant, ProductException, Transactions};
 use super::footprint;
 use super::history::{Content, Write};
 use super::index::Index;
@@ -49,6 +49,7 @@ pub struct Facts {
     /// The histories of the keys of that index, and of the approvals of releases.
     pub(super) references: BTreeMap<String, Vec<Write>>,
     pub(super) files: Files,
+    pub(super) grants: BTreeMap<Hash, Vec<Grant>>,
     /// The digests of files under other algorithms than SHA-256, in hex, or why they are not known.
     pub(super) other_digests: BTreeMap<Hash, Result<Vec<String>, String>>,
     /// The memory that everything but the files takes.
@@ -203,6 +204,11 @@ impl Facts {
         let listed: Vec<_> = keys.into_iter().filter_map(digest).collect();
         self.footprint += footprint::KEY * (1 + listed.len());
         self.attestations.insert(subject.to_owned(), listed);
+    }
+
+    /// Adds the exceptions that signed statements grant to the artifact with this digest.
+    pub fn add_grants(&mut self, artifact: Hash, grants: Vec<Grant>) {
+        self.grants.insert(artifact, grants);
     }
 
     /// Adds a file.
@@ -378,7 +384,7 @@ impl Facts {
     }
 
     pub(super) fn search(&self, artifact: &Artifact, needs: &mut Needs) -> Search<'_> {
-        self.search_with(artifact, &Exempt::of(artifact, &self.view), needs)
+        self.search_with(artifact, &Exempt::of(artifact, &self.grants), needs)
     }
 
     pub(super) fn search_with(&self, artifact: &Artifact, exempt: &Exempt, needs: &mut Needs) -> Search<'_> {

@@ -28,6 +28,8 @@ pub struct Advisory {
     pub is_withdrawn: bool,
     /// Whether all of the record was understood. If not, it lifts nothing.
     pub is_complete: bool,
+    /// Whether it is known not to be about malware.
+    pub is_vulnerability: bool,
     /// Whether the user asked for it by id, which overrides an earlier withdrawal by hand.
     pub is_named: bool,
     /// The ecosystems and releases that were selected; empty for all. They are only remembered.
@@ -208,6 +210,7 @@ impl Advisory {
             range: range.clone(),
             status: Status::Untrusted,
             modified: Some(self.modified),
+            vulnerability: self.is_vulnerability,
             reason: self.summary.chars().take(AdvisoryRange::MAX_REASON_CHARS).collect(),
         }
     }

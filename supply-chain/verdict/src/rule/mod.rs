@@ -38,7 +38,7 @@ mod view;
 pub use advisory::{AdvisoryRange, Decision, Exception, Lifts, StatedRange, StoredException};
 pub use assessment::Assessment;
 pub use examination::MAX_DEPTH;
-pub use exempt::ProductException;
+pub use exempt::{Grant, ProductException};
 pub use facts::Facts;
 pub use feed::{Advisory, AdvisoryChange, Importer, Proposal, Severity, Update};
 pub use history::{Content, Write};

@@ -169,13 +169,22 @@ impl Ranges {
                         self.product_exception(&key, needs).filter(|(it, _)| it.names(package))?;
                     exception.grant(*index, label, transactions, authors)
                 });
+                // Any writer can flag a range, but only a notary can store a decision in the same transaction.
+                let decisions = self.decisions(&stated.advisory, needs);
+                let is_vulnerability = stated.vulnerability && decisions.iter().any(|(_, at)| at == index);
+                let granted = exempt.granted(&stated.advisory, package).filter(|_| is_vulnerability);
                 cover.matches.push(RangeMatch {
                     stated: stated.clone(),
                     index: *index,
                     package: package.clone(),
                     doubt: coverage.doubt(),
-                    names: names_in(&stated.advisory, self.decisions(&stated.advisory, needs)),
-                    exception: exceptions.into_iter().max_by_key(|it| it.expires).cloned().or(of_product),
+                    names: names_in(&stated.advisory, decisions),
+                    exception: exceptions
+                        .into_iter()
+                        .max_by_key(|it| it.expires)
+                        .cloned()
+                        .or(of_product)
+                        .or(granted),
                 });
                 room.take(cover.matches.last().map_or(0, RangeMatch::footprint));
             }

@@ -162,7 +162,7 @@ impl Model {
             Operation::Approve(release, file, replaces) => {
                 let earlier = self.approved.get(release);
                 let is_entitled =
-                    earlier == Some(&file) || (*actor == Actor::Notary && (replaces || earlier.is_none()));
+                    *actor == Actor::Notary && (replaces || earlier.is_none_or(|it| *it == file));
                 let is_possible =
                     is_entitled && is_open(file, release) && self.releases_of(file).any(|it| it == release);
                 // A lifted withdrawal has ended the earlier records.
@@ -187,8 +187,9 @@ impl Model {
             Operation::Add(..) => {}
             Operation::Approve(release, file, _) => self.approved.extend([(release, file)]),
             Operation::Withdraw(release, reason) => {
-                self.withdrawn.insert(release);
-                self.reasons.insert(release, reason);
+                if self.withdrawn.insert(release) || reason.is_some() {
+                    self.reasons.insert(release, reason);
+                }
             }
             Operation::Lift(release) => self.withdrawn.retain(|it| *it != release),
             Operation::Exempt | Operation::EndException => {
