@@ -1,8 +1,11 @@
 //! Runs gates for `authenticate --gate` and `gate`, and turns their decisions into output and an exit code.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use quorate_gate::{Decided, Enforcement, Error, Gate, GatePolicy, Refusal, Rule, Summary, break_glass};
+use quorate_gate::{
+    Check, Decided, Enforcement, Error, Gate, GatePolicy, Outbox, Refusal, Report, Rule, Summary, break_glass,
+};
 use quorate_notary::{Artifacts, Outcome, Requirements};
 
 use crate::args::Global;
@@ -12,10 +15,13 @@ use crate::output::text;
 use crate::process::block_on;
 use crate::session::Session;
 
+/// How long a check spends on storing its records. The next one continues.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
+
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct BreakGlassArgs {
     /// In an emergency, pass everything that the gate cannot prove to be untrusted. The reason and the artifacts are appended
-    /// to break-glass.jsonl in the trust store's directory
+    /// to break-glass.jsonl in the trust store's directory, and recorded in the ledger gate-records
     #[arg(long, env = "QUORATE_BREAK_GLASS", hide_env_values = true, value_name = "REASON")]
     break_glass: Option<String>,
 }
@@ -37,6 +43,11 @@ pub(crate) fn with_session(
 /// Where results are kept for an outage. It is inside the trust store, which only this user can write to.
 pub(crate) fn results_directory(global: &Global) -> Option<PathBuf> {
     Some(global.settings().ok()?.trust_path().ok()?.join("gate-results"))
+}
+
+/// Where records wait for their ledger.
+pub(crate) fn outbox_directory(global: &Global) -> Result<PathBuf, CliError> {
+    Ok(global.settings()?.trust_path()?.join("gate-outbox"))
 }
 
 /// The policy in a file, or else the one that options stand for.
@@ -101,17 +112,56 @@ impl Checks {
         {
             session.output.warn(&crate::error::evidence_advice(&file));
         }
+        self.record(global, session, &gate, &report).await?;
+        self.summary.add(&gate, report);
+        Ok(())
+    }
+
+    /// Nothing passes unless its record is on this machine. The ledger can get it later.
+    async fn record(
+        &self,
+        global: &Global,
+        session: &Session,
+        gate: &Gate,
+        report: &Report,
+    ) -> Result<(), CliError> {
+        let mode = self.summary.enforcement(gate);
         let overridden: Vec<_> = report.decisions.iter().filter(|it| !it.refusals.is_empty()).collect();
-        if let Some(reason) = &self.summary.break_glass
-            && self.summary.enforcement(&gate) == Enforcement::BreakGlass
-            && !overridden.is_empty()
-        {
+        let reason = self
+            .summary
+            .break_glass
+            .as_deref()
+            .filter(|_| mode == Enforcement::BreakGlass && !overridden.is_empty());
+        if let Some(reason) = reason {
             let directory = global.settings()?.trust_path()?;
             break_glass::record(&directory, reason, gate.ledger(), &overridden)?;
             let log = directory.join(break_glass::LOG);
             session.output.warn(&format!("break-glass is in use, and is recorded in {}", log.display()));
         }
-        self.summary.add(&gate, report);
+        let outbox = match outbox_directory(global) {
+            Err(_) if reason.is_none() && !gate.policy().record_decisions => return Ok(()),
+            directory => Outbox::new(&session.client, gate.policy(), &directory?),
+        };
+        let artifacts = report
+            .decisions
+            .iter()
+            .map(|it| (it.name.as_str(), it.sha256.map(|it| it.to_string()), it.refusals.iter().collect()));
+        let user = break_glass::user();
+        outbox.add(&Check {
+            ledger: gate.ledger(),
+            user: user.as_deref(),
+            break_glass: reason,
+            mode,
+            artifacts: artifacts.collect(),
+        })?;
+        // During an outage, it would only wait.
+        if report.failure.is_none() {
+            match tokio::time::timeout(RECORD_TIMEOUT, outbox.send()).await {
+                Ok(Ok(())) => {}
+                Ok(Err(error)) => session.output.warn(&outbox.warning(error)),
+                Err(_) => session.output.warn(&outbox.warning("there was not enough time")),
+            }
+        }
         Ok(())
     }
 

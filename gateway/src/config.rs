@@ -57,6 +57,8 @@ pub struct AdmissionConfig {
     pub default_ledger: String,
     /// The directory in which results are kept for an outage.
     pub results: Option<PathBuf>,
+    /// The directory in which records of break-glass and decisions wait for their ledger.
+    pub outbox: PathBuf,
     /// The URL of the Kubernetes API server.
     pub api_server: String,
     /// The directory with the service account's `token`, `ca.crt` and `namespace`.

@@ -126,3 +126,14 @@ def test_components_count_in_attached_and_attested_sboms(work):
     assert rules(work, 'components = "ignore"', "app attested") == ""
     work.sh(f"quorate notarize pkg:pypi/Six@1.16 --retrust; quorate put sbom/{sha256(work.read('sbom.json'))}/0 x")
     assert (rules(work, "", "attested"), rules(work, "")) == ("", "components")
+
+
+def test_break_glass_is_recorded_late_if_its_ledger_was_missing(work):
+    records = f"{work.ledger}-records"
+    work.write("gate.toml", f'record = "{records}"\nrecord_decisions = true'.encode())
+    check = f"quorate authenticate app --gate gate.toml --trust-dir {work.dir}/trust"
+    assert f"stored in the ledger {records}" in work.sh(f"echo app >app && {check} --break-glass INC-7")
+    work.sh(f"quorate ledger create {records}")
+    assert "wait in" not in work.sh(check, 4)
+    rows = work.sh(f"quorate sql --ledger {records} -o csv \"SELECT stream, json ->> 'reason' FROM events ORDER BY 1\"")
+    assert "break-glass,INC-7\ndecisions,\n" in rows.replace('"', "")

@@ -12,7 +12,7 @@ use quorate_sigstore::SecretKey;
 use super::console::require_built;
 use crate::args::{AdmissionArgs, Global, LogArgs, parse_duration, parse_nonzero_duration};
 use crate::error::{CliError, Exit};
-use crate::gate::{check_settings, results_directory};
+use crate::gate::{check_settings, outbox_directory, results_directory};
 use crate::output::json;
 use crate::process::{StopSignal, block_on, raise_open_file_limit};
 use crate::session::{stay_logged_in, trusting_builder};
@@ -159,6 +159,7 @@ fn admission_config(global: &Global, args: &AdmissionArgs) -> Result<Option<Admi
         gates: gates.collect::<Result<_, _>>()?,
         default_ledger: global.ledger_name()?.to_string(),
         results: results_directory(global),
+        outbox: outbox_directory(global)?,
         api_server: args.api_server().ok_or_else(|| {
             CliError::usage(
                 "this is not a Kubernetes Pod",

@@ -85,6 +85,10 @@ impl ImageGate {
         self.regular.policy()
     }
 
+    pub(super) fn ledger(&self) -> &str {
+        self.regular.ledger()
+    }
+
     pub(super) fn is_exempt(&self, reference: &str) -> bool {
         !is_image_id(reference)
             && repository_of(reference).is_some_and(|it| self.policy().exempts_repository(&it))

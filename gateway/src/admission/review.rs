@@ -25,6 +25,8 @@ pub(super) struct Request {
     old_object: Value,
     #[serde(default)]
     user_info: Value,
+    #[serde(default)]
+    pub(super) dry_run: Option<bool>,
 }
 
 #[derive(Deserialize)]

@@ -2,9 +2,10 @@
 //!
 //! Contract: a request is authenticated before its body is read, and the listing's token opens no webhook.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::{Request, State};
 use axum::handler::Handler as _;
@@ -18,6 +19,7 @@ use futures::future::OptionFuture;
 use quorate_base::service::Reloading;
 use quorate_client::{Client, Hash};
 use quorate_core::hash::sha256;
+use quorate_gate::Outbox;
 use quorate_net::tls::files::read_secret;
 use quorate_notary::Registries;
 use tokio::runtime::Handle;
@@ -37,6 +39,9 @@ use crate::problem::Problem;
 use crate::telemetry::Telemetry;
 use crate::web::{Document, TEXT, response};
 
+const SEND_INTERVAL: Duration = Duration::from_secs(1);
+/// After a failure, which is usually a missing ledger or role.
+const SEND_PAUSE: Duration = Duration::from_secs(30);
 const LISTING: &str = "/admission/pods";
 const JSON_LISTING: &str = "/admission/pods.json";
 
@@ -46,6 +51,8 @@ pub(crate) struct Admission {
     api_server: ApiServer,
     listing_tokens: Option<Tokens>,
     monitor: Monitor,
+    /// By the name of the gate.
+    outboxes: BTreeMap<String, Outbox>,
 }
 
 /// How the API server is recognised.
@@ -63,6 +70,11 @@ impl Admission {
         let api = Api::new(&config.api_server, &config.credentials, Arc::clone(telemetry));
         let api = api.map_err(|error| GatewayError::Kubernetes(error.to_string()))?;
         let registries = Arc::new(Registries::from_environment().with_mirrors(config.registry_mirrors));
+        let outboxes = config
+            .gates
+            .iter()
+            .map(|(name, policy)| (name.clone(), Outbox::new(client, policy, &config.outbox)))
+            .collect();
         let gates = config.gates.into_iter().map(|(name, policy)| {
             let results = config.results.as_deref();
             let reader = ImageReader::new(Arc::clone(&registries));
@@ -78,10 +90,24 @@ impl Admission {
             },
             listing_tokens: config.listing_token_file.as_deref().map(Tokens::load).transpose()?,
             monitor: Monitor::new(gates.collect(), api),
+            outboxes,
         }))
     }
 
-    /// Rechecks the running Pods, and follows the webhooks' paths, until the sender of `stop` is dropped.
+    async fn send_records(&self) {
+        loop {
+            let mut pause = SEND_INTERVAL;
+            for outbox in self.outboxes.values() {
+                if let Err(error) = outbox.send().await {
+                    self.monitor.api.telemetry.warn_sparingly(&outbox.warning(error));
+                    pause = SEND_PAUSE;
+                }
+            }
+            tokio::time::sleep(pause).await;
+        }
+    }
+
+    /// Rechecks the running Pods, sends the gates' records and follows the webhooks' paths, until the sender of `stop` is dropped.
     ///
     /// The monitor has a thread of its own, because a pass over thousands of Pods would delay the requests of a runtime's worker.
     pub(crate) fn monitor(self: Arc<Self>, stop: oneshot::Receiver<()>) -> JoinHandle<()> {
@@ -95,7 +121,7 @@ impl Admission {
                 tokio::select! {
                     biased;
                     _ = stop => {}
-                    _ = Box::pin(async { tokio::join!(self.monitor.run(), paths) }) => {}
+                    _ = Box::pin(async { tokio::join!(self.monitor.run(), self.send_records(), paths) }) => {}
                 }
             });
         })
@@ -177,11 +203,12 @@ async fn review(
     uri: Uri,
     body: Bytes,
 ) -> Result<Document, Problem> {
-    let Admission { exempt, monitor: Monitor { gates, api, .. }, .. } = &*admission;
+    let Admission { exempt, outboxes, monitor: Monitor { gates, api, .. }, .. } = &*admission;
     let gate_name = uri.path().split('/').nth(2).unwrap_or_default();
     let images = gates.get(gate_name).ok_or_else(|| Problem::not_found("there is no such gate"))?;
     let deadlines = Deadlines::of_call(&uri);
-    Call { step, scope, gate_name, images, api, exempt, deadlines }.respond(&body).await.map(Document)
+    let outbox = &outboxes[gate_name];
+    Call { step, scope, gate_name, images, outbox, api, exempt, deadlines }.respond(&body).await.map(Document)
 }
 
 /// The API server's proxy removes `Authorization`, so a caller can send the token in this header instead.

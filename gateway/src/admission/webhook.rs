@@ -12,7 +12,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures::future::join_all;
 use quorate_core::display::{line, shorten};
-use quorate_gate::{Enforcement, Refusal, Rule};
+use quorate_gate::{Enforcement, Outbox, Refusal, Rule};
 use quorate_notary::RegistryImage;
 use serde_json::{Value, json};
 use tokio::time::timeout_at;
@@ -44,6 +44,7 @@ pub(super) struct Call<'a> {
     pub(super) scope: Scope,
     pub(super) gate_name: &'a str,
     pub(super) images: &'a ImageGate,
+    pub(super) outbox: &'a Outbox,
     pub(super) api: &'a Api,
     pub(super) exempt: &'a BTreeSet<String>,
     pub(super) deadlines: Deadlines,
@@ -156,6 +157,9 @@ impl Call<'_> {
         }
         let mut response =
             if added.is_empty() { json!({"allowed": true}) } else { self.decide(request, change, &verdict) };
+        if !added.is_empty() && request.dry_run != Some(true) {
+            self.record(request, &added, &verdict, response["auditAnnotations"]["result"] == "break_glass");
+        }
         if response["allowed"] == true {
             add_warnings(&mut response, self.warnings_about_pods(&of_kept.refusals));
         }
@@ -193,6 +197,23 @@ impl Call<'_> {
             add_warnings(&mut response, lines.iter().map(|it| format!("{note}: {it}")));
         }
         response
+    }
+
+    /// A failure changes no decision, because the API server's audit log has it too, and a full disk must not stop a cluster.
+    fn record(&self, request: &Request, images: &[&str], verdict: &Verdict, is_break_glass: bool) {
+        // A refusal names an image as it was read, so each image is recorded with those of the whole request.
+        let artifacts =
+            images.iter().map(|image| (*image, None, verdict.refusals.iter().collect())).collect();
+        let check = quorate_gate::Check {
+            ledger: self.images.ledger(),
+            user: Some(&request.describe()),
+            break_glass: is_break_glass.then_some("the namespace has the break-glass label"),
+            mode: self.enforcement(),
+            artifacts,
+        };
+        if let Err(error) = self.outbox.add(&check) {
+            self.api.telemetry.warn_sparingly(&format!("a decision was not recorded: {error}"));
+        }
     }
 
     fn warnings_about_pods(&self, refusals: &[Refusal]) -> Vec<String> {

@@ -58,6 +58,7 @@ impl Fixture {
             gates: [gate("strict", "enforce"), gate("trial", "report"), gate("pods", "enforce")].into(),
             default_ledger: "default".to_owned(),
             results: Some(results.path().into()),
+            outbox: account.path().join("outbox"),
             api_server: format!("https://{}", kubernetes.address),
             credentials: account.path().into(),
             exempt: vec!["ledger".to_owned()],
@@ -147,6 +148,36 @@ async fn the_decision_depends_on_the_status_the_mode_and_the_webhook() {
         fixture.gateway.metrics().await.contains(r#"admissions_total{gate="strict",result="refused"} 3"#)
     );
     assert!(fixture.gateway.warnings.lock().unwrap().contains("break-glass: Pod team/app"));
+}
+
+#[tokio::test]
+async fn break_glass_is_recorded_in_a_ledger_unless_it_is_a_dry_run() {
+    let fixture = Fixture::start().await;
+    fixture.cluster.create_ledger("gate-records");
+    let image = fixture.image("unknown").await;
+    let mut dry_run = pod(&image);
+    dry_run["dryRun"] = true.into();
+    for (webhook, request) in [
+        ("strict/check", &pod(&image)),
+        ("strict/break-glass", &dry_run),
+        ("strict/break-glass", &pod(&image)),
+    ] {
+        fixture.review(webhook, request).await;
+    }
+    let ledger = fixture.cluster.client().ledger("gate-records");
+    let records = async || {
+        let mut scan =
+            ledger.scan(quorate_client::Query::Prefix("events/".into()), quorate_client::ReadOptions::new());
+        scan.next_page().await.unwrap().map(|page| page.entries).unwrap_or_default()
+    };
+    eventually(async || !records().await.is_empty()).await;
+    let [entry] = &records().await[..] else { panic!("not one record") };
+    let record: Value = serde_json::from_slice(&entry.value.as_ref().unwrap().value).unwrap();
+    assert!(entry.key.starts_with(b"events/break-glass/"));
+    assert_eq!(
+        (&record["artifacts"][0]["name"], &record["artifacts"][0]["allowed"]),
+        (&json!(image), &json!(true))
+    );
 }
 
 /// The digest of `reference` in another repository.

@@ -12,6 +12,11 @@ use serde_json::json;
 /// The name of the log in its directory.
 pub const LOG: &str = "break-glass.jsonl";
 
+/// Who runs this process, as its environment claims.
+pub fn user() -> Option<String> {
+    ["SUDO_USER", "USER", "LOGNAME"].into_iter().find_map(|name| std::env::var(name).ok())
+}
+
 /// Appends one line to the log, and flushes it. The caller must not let the artifacts pass if this fails.
 pub fn record(
     directory: &Path,
@@ -22,10 +27,9 @@ pub fn record(
     let artifacts = overridden.iter().map(
         |it| json!({"name": it.name, "sha256": it.sha256.map(|it| it.to_string()), "refusals": it.refusals}),
     );
-    let user = ["SUDO_USER", "USER", "LOGNAME"].into_iter().find_map(|name| std::env::var(name).ok());
     let line = json!({
         "time": rfc3339(clock::now()),
-        "user": user,
+        "user": user(),
         "reason": reason,
         "ledger": ledger,
         "artifacts": artifacts.collect::<Vec<_>>(),

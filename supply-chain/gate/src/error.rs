@@ -63,6 +63,15 @@ pub enum Error {
         /// By this machine's clock.
         age: Duration,
     },
+    /// The outbox cannot be read or written.
+    #[error(transparent)]
+    File(#[from] FileError),
+    /// Too many records are waiting.
+    #[error("the decision was not recorded, because too many records wait in {}", .0.display())]
+    OutboxFull(PathBuf),
+    /// The policy has `record_decisions`, and the caller has no outbox.
+    #[error("only the command line and admission control can record decisions")]
+    CannotRecord,
 }
 
 impl From<NotaryError> for Error {
@@ -91,6 +100,12 @@ impl Diagnose for Error {
             Self::Notary(error) => error.diagnose(),
             Self::Sigstore(error) => error.diagnose(),
             Self::Stale { .. } => Kind::Unverified.advise("run `quorate doctor`"),
+            Self::File(error) => error.diagnose(),
+            Self::OutboxFull(_) => Kind::Failed.advise("see docs/gates.md#records"),
+            Self::CannotRecord => Kind::Invalid
+                .diagnosis()
+                .because("invalid_argument")
+                .advise("remove record_decisions from the policy"),
         }
     }
 }

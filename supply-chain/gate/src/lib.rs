@@ -16,6 +16,7 @@ pub mod explanation;
 mod failover;
 mod gate;
 mod gathering;
+mod outbox;
 pub mod packages;
 mod policy_file;
 mod results;
@@ -25,6 +26,7 @@ mod vex;
 
 pub use error::{ConfigError, Error};
 pub use gate::{Gate, Report};
+pub use outbox::{Check, Outbox};
 pub use policy_file::{parse_policy, read_policy};
 pub use quorate_verdict::{Decision, Enforcement, GatePolicy, Refusal, Rule};
 pub use summary::{Decided, Summary};

@@ -44,6 +44,9 @@ struct File {
     exempt_images: Vec<String>,
     #[serde(default)]
     vex: Vec<Vex>,
+    record: Option<String>,
+    #[serde(default)]
+    record_decisions: bool,
 }
 
 #[derive(Deserialize)]
@@ -73,8 +76,14 @@ pub fn parse_policy(text: &str) -> Result<GatePolicy, String> {
         return Err("the policy is empty; for the defaults, write mode = \"enforce\"".to_owned());
     }
     let policy = toml::from_str::<File>(text).map_err(|error| error.to_string())?.into_policy()?;
-    for (key, name) in [("ledger", policy.ledger.as_ref()), ("log", Some(&policy.log))] {
+    for (key, name) in
+        [("ledger", policy.ledger.as_ref()), ("log", Some(&policy.log)), ("record", Some(&policy.record))]
+    {
         name.map(|name| LedgerName::new(name)).transpose().map_err(|error| format!("{key}: {error}"))?;
+    }
+    // A gate that may write to the ledger that it checks could untrust artifacts, or delete their SBOMs.
+    if [policy.ledger().unwrap_or("default"), &policy.log].contains(&policy.record.as_str()) {
+        return Err("record must name a ledger of its own".to_owned());
     }
     if policy.max_age < MIN_MAX_AGE {
         return Err(format!("max_age must be at least {}s", MIN_MAX_AGE.as_secs()));
@@ -106,6 +115,8 @@ impl File {
             attestations: self.attestations,
             exempt_images: self.exempt_images,
             vex: self.vex.iter().map(Vex::to_rule).collect::<Result<_, _>>()?,
+            record: self.record.unwrap_or(default.record),
+            record_decisions: self.record_decisions,
             ..default
         })
     }

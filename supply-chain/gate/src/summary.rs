@@ -86,6 +86,9 @@ impl Summary {
 impl Gate {
     /// Like [`Gate::check`], for a caller to whom a failure to evaluate the policy is an error in every mode.
     pub async fn summarize(&self, artifacts: &Artifacts) -> Result<Summary, Error> {
+        if self.policy().record_decisions {
+            return Err(Error::CannotRecord);
+        }
         let report = self.check(artifacts).await;
         if let Some(error) = report.failure {
             return Err(error);

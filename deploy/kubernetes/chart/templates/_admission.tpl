@@ -93,7 +93,7 @@ has({{ . }}.spec.parallelism) ? {{ . }}.spec.parallelism : request.kind.kind == 
 {{- end -}}
 - name: {{ with .only }}{{ . }}.namespace.{{ end }}{{ if .scaling }}scaling.{{ end }}{{ .step }}.{{ .gate }}.quorate.dev
   admissionReviewVersions: [v1]
-  sideEffects: None
+  sideEffects: NoneOnDryRun
   timeoutSeconds: {{ .seconds }}
   failurePolicy: {{ if .enforces }}Fail{{ else }}Ignore{{ end }}
   clientConfig:

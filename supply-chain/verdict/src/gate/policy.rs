@@ -12,6 +12,7 @@ use crate::wildcard::matches_wildcard;
 
 /// The ledger in which `quorate sigstore create` puts a log by default.
 const DEFAULT_LOG: &str = "sigstore";
+const DEFAULT_RECORD: &str = "gate-records";
 
 /// What an artifact needs to pass. By default, it needs a trusted record, and no component may be withdrawn.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,6 +45,10 @@ pub struct GatePolicy {
     pub attestations: Vec<AttestationRule>,
     /// Whose VEX statements act as exceptions.
     pub vex: Vec<VexRule>,
+    /// The ledger in which break-glass is recorded. No decision depends on it.
+    pub record: String,
+    /// Whether all other decisions are recorded there too.
+    pub record_decisions: bool,
     /// Patterns of image repositories: see [`GatePolicy::exempts_repository`].
     pub exempt_images: Vec<String>,
 }
@@ -145,6 +150,8 @@ impl Default for GatePolicy {
             components_need_approvals: false,
             attestations: Vec::new(),
             vex: Vec::new(),
+            record: DEFAULT_RECORD.to_owned(),
+            record_decisions: false,
             exempt_images: Vec::new(),
         }
     }
