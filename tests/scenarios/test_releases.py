@@ -24,7 +24,8 @@ def without_times(text):
 def test_the_commands_in_the_manual(work):
     shutil.copytree(ROOT / "examples/incident", work.dir, dirs_exist_ok=True)
     work.write("printed", b"")
-    work.env["BUILDER"] = work.json("quorate put who me >&2 && quorate history who")["writes"][0]["author"]
+    work.sh("echo probe >probe && quorate notarize probe")
+    work.env["BUILDER"] = work.json("quorate explain probe")["artifacts"][0]["approvals"][0]["author"]
 
     def has_printed(lines):
         return set(without_times(lines).splitlines()) <= set(without_times(work.read("printed").decode()).splitlines())
@@ -98,5 +99,10 @@ def test_the_json_api_shows_the_impact_only_to_readers_of_the_ledger(work):
     found, expected = post(reader, subjects=["DEMO-1"], product="shop").json(), work.json("quorate impact DEMO-1")
     assert [found["artifacts"], found["releases"]] == [expected["artifacts"], expected["releases"]]
     assert found["releases"][0]["release"] == "shop@1"
-    refused = [post(verifier), post(reader, subjects=["DEMO-2"]), post(reader, product="shpo"), post(reader, product="")]
+    refused = [
+        post(verifier),
+        post(reader, subjects=["DEMO-2"]),
+        post(reader, product="shpo"),
+        post(reader, product=""),
+    ]
     assert [it.status_code for it in refused] == [403, 404, 404, 400]

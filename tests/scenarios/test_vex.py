@@ -62,3 +62,27 @@ def test_grype_suppresses_only_the_justified_exception(work):
     reported, suppressed = [[ALIAS], []], [[], [ALIAS]]
     assert findings("justified") == reported
     assert [findings(build, "--vex vex.json") for build in builds] == [suppressed, reported, reported]
+
+
+def test_a_gate_accepts_the_document_once_cosign_has_signed_it(work, log, cosign):
+    work.sbom("pkg:pypi/demo@1.0")
+    work.write("feed.json", RECORD)
+    work.sh("echo app >app && quorate notarize app --release shop@1 --sbom sbom.json")
+    work.sh(f"quorate release approve shop@1 app && quorate advisory import feed.json --id {ALIAS}")
+    exempt = f"quorate advisory exempt {ALIAS} app"
+    work.sh(f"{exempt} --expires-in 1h --reason unused --justification vulnerable_code_not_present")
+    work.sh(f"quorate impact --product shop --vex harmless.json && {exempt} --undo")
+
+    def attest(document):
+        cosign.sign(f"attest-blob app --type openvex --predicate {document} --bundle vex.sigstore.json")
+        return work.json(f"quorate attest vex.sigstore.json --log {log.ledger}")["attestations"][0]["signers"][0][
+            "key_id"
+        ]
+
+    key = attest("harmless.json")
+    work.write("gate.toml", f'log = "{log.ledger}"\n[[vex]]\nkeys = ["{key}"]\nproducts = ["shop"]'.encode())
+    work.sh("quorate authenticate app", 4)
+    work.sh("quorate authenticate app --gate gate.toml")
+    work.sh("quorate impact --product shop --vex affected.json")
+    attest("affected.json")
+    work.sh("quorate authenticate app --gate gate.toml", 4)
