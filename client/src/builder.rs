@@ -329,6 +329,11 @@ impl ClientBuilder {
     /// The ledger appears as it was archived: the client cannot learn of later writes or erasures.
     pub fn offline(mut self, ledger: DroppedLedger, checkpoint: SignedNote) -> Self {
         self.offline = Some(Offline { ledger, checkpoint });
+        self.without_nodes()
+    }
+
+    /// Makes every attempt to connect fail.
+    pub(crate) fn without_nodes(self) -> Self {
         let refuse =
             |_: &str, _| async { Err::<tokio::net::TcpStream, _>(io::Error::other("the client is offline")) };
         self.endpoints(["http://offline.invalid:1"]).connect_with(refuse)

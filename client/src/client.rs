@@ -12,6 +12,7 @@ use crate::error::Error;
 use crate::expiry::ExpiringCredential;
 use crate::membership::Membership;
 use crate::session::{LedgerState, Shared};
+use crate::transcript::PinnedLedgers;
 use crate::trust::{ReadOnlyTrust, TrustStore};
 
 /// A client of one cluster.
@@ -24,6 +25,8 @@ pub struct Client {
     ledgers: UsedLedgers,
     /// Those of the [auxiliary](Client::auxiliary) client; `None` in that client itself.
     auxiliary: Option<UsedLedgers>,
+    /// What the client of a [`Transcript`](crate::Transcript) reads instead of the cluster.
+    pub(crate) pinned: Option<Arc<PinnedLedgers>>,
 }
 
 type UsedLedgers = Arc<Mutex<BTreeMap<LedgerName, Arc<LedgerState>>>>;
@@ -35,14 +38,18 @@ impl Client {
 
     /// A client with the same connections and trust store, which has used no ledger yet.
     pub(crate) fn sharing(shared: Arc<Shared>) -> Self {
-        Self { shared, ledgers: Arc::default(), auxiliary: Some(Arc::default()) }
+        Self { shared, ledgers: Arc::default(), auxiliary: Some(Arc::default()), pinned: None }
+    }
+
+    pub(crate) fn reading_only(&self, ledgers: Arc<PinnedLedgers>) -> Self {
+        Self { pinned: Some(ledgers), ..self.clone() }
     }
 
     /// The client that checks for rotations beside every read. That must add no requirement to the read, so it starts from the trust
     /// store without changing it, needs no outside witnesses, and does not compare the replicas.
     pub(crate) fn auxiliary(&self) -> Self {
         let ledgers = Arc::clone(self.auxiliary.as_ref().unwrap_or(&self.ledgers));
-        Self { shared: Arc::clone(&self.shared), ledgers, auxiliary: None }
+        Self { shared: Arc::clone(&self.shared), ledgers, auxiliary: None, pinned: self.pinned.clone() }
     }
 
     pub(crate) const fn is_auxiliary(&self) -> bool {

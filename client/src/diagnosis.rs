@@ -4,7 +4,7 @@ use quorate_core::failure::{Diagnose, Diagnosis, Kind};
 
 use crate::error::{
     AMENDMENT_REQUIRED, ConnectionFault, DROPPED, Distrust, Error, MISSING_FROM_ARCHIVE, Outcome, ROTATED,
-    Rejection, SEALED, SIGNATURE_REQUIRED,
+    Rejection, SEALED, SIGNATURE_REQUIRED, UNPROVEN,
 };
 
 const LEDGERS: &str = "`quorate ledger list` lists the ledgers; `quorate ledger create NAME` creates one";
@@ -84,6 +84,7 @@ fn rejected(why: &Rejection) -> Diagnosis<'static> {
             .advise("repeat it with a credential that can sign this change; docs/operations/hardening.md lists them"),
         MISSING_FROM_ARCHIVE => Kind::Conflict
             .advise("`quorate ledger verify LOCATION` checks that an erasure accounts for every missing value"),
+        UNPROVEN => Kind::Unverified.advise("repeat it in 15 seconds; if it fails again, run `quorate doctor`"),
         "archive_unreadable" => Kind::Conflict
             .advise("if the archive has moved, give --archive LOCATION; if it is encrypted, --identity FILE"),
         _ if why.precondition.is_some() => {

@@ -313,6 +313,8 @@ const NOT_AFTER: &str = "not_after";
 pub(crate) const DROPPED: &str = "ledger_dropped";
 pub(crate) const MISSING_FROM_ARCHIVE: &str = "archive_lacks_value";
 pub(crate) const ROTATED: &str = "trail_rotated";
+pub(crate) const UNPROVEN: &str = "unverified";
+const TOO_LARGE: &str = "answer_too_large";
 pub(crate) const SEALED: &str = "sealed";
 pub(crate) const AMENDMENT_REQUIRED: &str = "amendment_required";
 /// The reason with which a hardened cluster rejects an unsigned call.
@@ -380,7 +382,11 @@ impl Error {
     /// Whether the response would have been too large. A smaller part of the request may succeed.
     #[must_use]
     pub fn is_too_large(&self) -> bool {
-        self.is_rejection("answer_too_large")
+        self.is_rejection(TOO_LARGE)
+    }
+
+    pub(crate) fn too_large(message: &str) -> Self {
+        Self::rejected(TOO_LARGE, "", message.to_owned())
     }
 
     /// Whether the cluster rejected the call for this reason.

@@ -25,6 +25,7 @@ use crate::error::{ConfigError, Distrust, Error};
 use crate::options::{ReadLimits, ReadOptions};
 use crate::read_set::ReadSet;
 use crate::session::{Accepted, LedgerState, Session};
+use crate::transcript::{PinnedLedger, unproven};
 use crate::transport::Replica;
 
 /// A ledger of a cluster. It is cheap to make and to clone.
@@ -38,6 +39,8 @@ pub struct Ledger {
     pub(crate) limits: ReadLimits,
     is_single: bool,
     reads: Option<ReadSet>,
+    /// Whether it comes from [`Ledger::unrecorded`].
+    pub(crate) is_shortcut: bool,
     /// The state that the last call used.
     state: Arc<Mutex<Option<Arc<LedgerState>>>>,
 }
@@ -54,6 +57,7 @@ impl Client {
             name,
             limits: ReadLimits::default(),
             reads: None,
+            is_shortcut: false,
             state: Arc::default(),
         }
     }
@@ -136,9 +140,11 @@ impl Ledger {
 
     /// Returns a handle that records nothing, for a scan that replaces many smaller reads. The caller must
     /// [record](Ledger::record_read) each part of the result that it uses.
+    ///
+    /// A [`Transcript`](crate::Transcript) refuses such a scan as [too large](Error::is_too_large), because it would disclose other keys.
     #[must_use]
     pub fn unrecorded(&self) -> Self {
-        Self { reads: None, ..self.clone() }
+        Self { reads: None, is_shortcut: true, ..self.clone() }
     }
 
     /// Returns a handle whose reads trust their checkpoints only in memory. Call [`Client::flush`] before acting on them, which
@@ -183,8 +189,16 @@ impl Ledger {
         }
     }
 
+    /// What answers this handle's reads, if its client is that of a transcript.
+    pub(crate) fn pinned(&self) -> Result<Option<&PinnedLedger>, Error> {
+        self.client.pinned.as_deref().map(|ledgers| ledgers.get(&self.name)).transpose()
+    }
+
     /// What is known of this ledger, for the present replicas.
     pub(crate) async fn state(&self) -> Result<Arc<LedgerState>, Error> {
+        if self.client.pinned.is_some() {
+            return Err(unproven("a transcript cannot serve this call"));
+        }
         let shared = &self.client.shared;
         match self.client.is_offline() {
             true => shared.archives.check_available(&self.name)?,

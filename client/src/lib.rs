@@ -60,6 +60,7 @@
 //! | read the past | [`ReadOptions::at`], [`Ledger::index_at`], [`Ledger::history`] |
 //! | follow the log | [`Ledger::subscribe`], [`Ledger::transaction`], [`Ledger::transactions`] |
 //! | prove something to others | [`Committed::receipt`], [`Ledger::receipt_for`], [`Ledger::state_receipt`], [`Receipt`] |
+//! | prove a series of reads to others | [`Transcript`] |
 //! | verify receipts after nodes were replaced | [`Client::membership_file`], [`Ledger::anchor`], [`Signers`] |
 //! | remember what was trusted | [`FileTrust`], [`ReadOnlyTrust`], [`MemoryTrust`], or a [`TrustStore`] of your own |
 //! | compare the replicas | [`Ledger::compare_replicas`], [`ClientBuilder::agreement`] |
@@ -113,6 +114,7 @@ mod routing;
 mod session;
 mod shared_gets;
 mod transaction;
+mod transcript;
 mod transport;
 mod trust;
 mod values;
@@ -126,6 +128,7 @@ pub use archive::{
 pub use builder::ClientBuilder;
 pub use calls::KeyProof;
 pub use calls::Login;
+pub use calls::Transcript;
 pub use calls::{Access, AccessChange, BackupReport, Credential, Grant, Principal, UnnamedCaller};
 pub use calls::{Admin, Frozen, InvitationInfo, Invited, MemberInfo, Members, MovedNode, PeerAddress};
 pub use calls::{Appended, EventStream};
@@ -158,6 +161,8 @@ pub use quorate_verifier::{
 };
 pub use read_set::ReadSet;
 pub use transaction::{PutOptions, Transaction, Wait};
+#[cfg(feature = "fuzzing")]
+pub use transcript::{fuzz_transcript, transcript_seed};
 pub use trust::{Attempt, FileTrust, ForkGuard, MemoryTrust, ReadOnlyTrust, Swap, TrustStore};
 pub use values::{
     CommitRecord, Committed, Comparison, Delivery, Entry, HistoryEntry, KeyState, LogLeaf, LogRecord,

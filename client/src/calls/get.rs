@@ -14,6 +14,7 @@ use crate::options::{ReadLimits, ReadOptions};
 use crate::session::{Accepted, Session};
 use crate::shared_gets::Group;
 use crate::transaction::check_key;
+use crate::transcript::no_shortcut;
 use crate::transport::Replica;
 use crate::values::{Read, Value, Written};
 
@@ -39,6 +40,11 @@ impl Ledger {
         options: ReadOptions,
     ) -> Result<Read<Option<Value>>, Error> {
         self.record_read(|| Query::Key(key.as_ref().to_vec()));
+        if let Some(pinned) = self.pinned()? {
+            let keys = vec![Bytes::copy_from_slice(key.as_ref())];
+            // Boxed to keep the future of every read small.
+            return Ok(Box::pin(pinned.get_many(keys, options)).await?.remove(0));
+        }
         let session = self.begin_read(options).await?;
         let request = get_request(&session, key.as_ref(), options)?;
         let state = Arc::clone(&session.state);
@@ -141,6 +147,10 @@ impl Ledger {
         if keys.is_empty() {
             return Ok(Vec::new());
         }
+        if let Some(pinned) = self.pinned()? {
+            let keys = keys.iter().map(|key| Bytes::copy_from_slice(key.as_ref())).collect();
+            return Box::pin(pinned.get_many(keys, options)).await;
+        }
         let mut session = self.begin_read(options).await?;
         let request = self.get_many_request(&session, keys, session.read_options(options))?;
         let answered = session.call(&request).await?;
@@ -166,6 +176,7 @@ impl Ledger {
     /// Returns the newest write of each key that has a value, without transferring the values.
     ///
     /// The writes are proven. That a value has not been erased or has not expired is the replica's claim, as is the absence of one.
+    /// A [`Transcript`](crate::Transcript) holds no claims, so it refuses this call as [too large](Error::is_too_large).
     ///
     /// # Errors
     /// [`Error`].
@@ -174,6 +185,9 @@ impl Ledger {
         keys: &[K],
         options: ReadOptions,
     ) -> Result<Vec<Option<Written>>, Error> {
+        if self.pinned()?.is_some() {
+            return Err(no_shortcut());
+        }
         if keys.is_empty() || options.unverified || options.at.is_some() {
             let reads = self.get_many(keys, options).await?.into_iter();
             return Ok(reads.map(|read| read.value.and(read.written)).collect());

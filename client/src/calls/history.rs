@@ -90,15 +90,21 @@ impl History {
             return Ok(None);
         }
         let options = ReadOptions { unverified: false, ..self.options };
-        let mut session = self.ledger.begin_read(options).await?;
-        let request = v1::HistoryRequest {
-            ledger: session.state.name(),
+        let mut request = v1::HistoryRequest {
             key: self.key.clone(),
             oldest_first: self.direction == Direction::Ascending,
             limit: self.limit,
             page_token: self.token.clone(),
-            options: Some(session.read_options(options)),
+            ..v1::HistoryRequest::default()
         };
+        if let Some(pinned) = self.ledger.pinned()? {
+            let (entries, token) = Box::pin(pinned.history(request, &mut position, options)).await?;
+            (self.position, self.token) = (Some(position), token);
+            let checkpoint = Arc::clone(pinned.checkpoint());
+            return Ok(Some(HistoryPage { entries, size: checkpoint.checkpoint().size, checkpoint }));
+        }
+        let mut session = self.ledger.begin_read(options).await?;
+        (request.ledger, request.options) = (session.state.name(), Some(session.read_options(options)));
         let answered = session.call(&request).await?;
         let (replica, mut response) = (answered.replica, answered.response);
         let token = response.next_page_token.clone();

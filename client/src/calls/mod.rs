@@ -38,6 +38,7 @@ mod signed_change;
 mod subscribe;
 mod system_records;
 mod trail_erasures;
+mod transcript;
 mod unchanged;
 
 pub use access::{
@@ -63,3 +64,4 @@ pub use relay::{Relay, RelayTarget};
 pub use rotation::Rotation;
 pub use scan::{Scan, ScanPage};
 pub use subscribe::Subscription;
+pub use transcript::Transcript;

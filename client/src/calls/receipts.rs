@@ -55,7 +55,10 @@ impl Ledger {
         ReadOptions { timeout, max_bytes, .. }: ReadOptions,
     ) -> Result<(TransactionRecord, Attribution), Error> {
         let options = ReadOptions { timeout, max_bytes, ..ReadOptions::new() };
-        let (_, proven, _) = self.proven_transaction_with(&index.into(), with_values, options).await?;
+        let proven = match self.pinned()? {
+            Some(pinned) => Box::pin(pinned.transaction(index, with_values, options)).await?,
+            None => self.proven_transaction_with(&index.into(), with_values, options).await?.1,
+        };
         // Verification has found both the transaction and its metadata.
         let read = || -> Result<_, Distrust> {
             let attribution = Attribution::of(proven.transaction(index)?);

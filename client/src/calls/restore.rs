@@ -35,6 +35,9 @@ impl Client {
     /// # Errors
     /// [`Error::Unavailable`] if no node proves the result.
     pub async fn restore(&self) -> Result<Option<RestoreRecord>, Error> {
+        if let Some(ledgers) = &self.pinned {
+            return Box::pin(self.restore_in(ledgers)).await;
+        }
         if let Some(known) = self.shared.final_restore.get() {
             return Ok(known.clone());
         }

@@ -47,7 +47,7 @@ pub struct Rotation {
 }
 
 impl Rotation {
-    fn among(ledger: &str, changes: Vec<FreezeChange>) -> Option<Self> {
+    pub(super) fn among(ledger: &str, changes: Vec<FreezeChange>) -> Option<Self> {
         changes.into_iter().filter(|change| change.frozen).find_map(|change| {
             let successor = trail::successor(ledger, &change.reason)?.to_owned();
             Some(Self { successor, time: change.time, index: change.index })

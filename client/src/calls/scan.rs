@@ -26,6 +26,7 @@ use crate::ledger::Ledger;
 use crate::options::ReadOptions;
 use crate::routing::Answered;
 use crate::session::Session;
+use crate::transcript::{PinnedLedger, no_shortcut};
 use crate::values::{Entry, KeyState};
 
 /// The most keys in a page, or in one read of several keys.
@@ -130,6 +131,10 @@ impl Scan {
         if self.is_done {
             return Ok(None);
         }
+        if let Some(ledgers) = self.ledger.client().pinned.clone() {
+            let pinned = ledgers.get(self.ledger.name())?;
+            return Box::pin(self.next_pinned_page(pinned)).await.map(Some);
+        }
         let ahead = std::mem::take(&mut self.next);
         let range = range_of(&self.query)?;
         let start = || ScanPosition::new(range.clone(), self.direction, self.options.at);
@@ -160,6 +165,26 @@ impl Scan {
         };
         (self.token, self.position, self.next) = (token, Some(position), next);
         Ok(Some(page))
+    }
+
+    async fn next_pinned_page(&mut self, pinned: &PinnedLedger) -> Result<ScanPage, Error> {
+        if self.ledger.is_shortcut {
+            return Err(no_shortcut());
+        }
+        let (range, at) = (range_of(&self.query)?, pinned.index(self.options)?);
+        let start = || ScanPosition::new(range.clone(), self.direction, Some(at));
+        let mut position = self.position.clone().unwrap_or_else(start);
+        let request = v1::ScanRequest {
+            keys: Some(v1::scan_request::Keys::Range(range.into())),
+            reverse: self.direction == Direction::Descending,
+            limit: self.limit,
+            page_token: self.token.clone(),
+            ..v1::ScanRequest::default()
+        };
+        let (readings, token) = pinned.scan(request, &mut position, self.options).await?;
+        (self.is_done, self.token, self.position) = (position.is_done(), token, Some(position));
+        let (entries, checkpoint) = (self.shown(readings.into_iter().map(Entry::from)), pinned.checkpoint());
+        Ok(ScanPage { entries, size: checkpoint.checkpoint().size, checkpoint: Some(Arc::clone(checkpoint)) })
     }
 
     /// Requests the page that `token` names.

@@ -9,8 +9,20 @@ use serde_json::json;
 
 use crate::target::Target;
 
-pub(crate) fn targets() -> [Target; 5] {
-    [policies(), repository_rules(), apt_transactions(), package_files(), repository_metadata()]
+pub(crate) fn targets() -> [Target; 6] {
+    [
+        policies(),
+        repository_rules(),
+        apt_transactions(),
+        package_files(),
+        repository_metadata(),
+        transcripts(),
+    ]
+}
+
+/// The proofs in a saved verdict read the same after they are written again.
+fn transcripts() -> Target {
+    Target::new("transcript", [quorate_client::transcript_seed()], quorate_client::fuzz_transcript)
 }
 
 /// No policy leaves enforcement unless it has the key for that.
