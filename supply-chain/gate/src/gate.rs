@@ -113,11 +113,7 @@ impl Gate {
                 }
             }
         }
-        decisions.extend(artifacts.unchecked().iter().map(|entry| {
-            let (name, next) =
-                (entry.path.to_string_lossy(), "name its target, or leave it out with --exclude");
-            Decision::refused(Refusal::new(Rule::Unreadable, &name, &entry.reason, next))
-        }));
+        decisions.extend(refuse_unchecked(artifacts));
         Report { decisions, checkpoint: head.map(|head| head.checkpoint), failure, unsaved }
     }
 
@@ -277,6 +273,14 @@ impl Gate {
         }
         saved
     }
+}
+
+/// The decisions on the entries of directories that were not hashed.
+pub(crate) fn refuse_unchecked(artifacts: &Artifacts) -> impl Iterator<Item = Decision> {
+    artifacts.unchecked().iter().map(|entry| {
+        let (name, next) = (entry.path.to_string_lossy(), "name its target, or leave it out with --exclude");
+        Decision::refused(Refusal::new(Rule::Unreadable, &name, &entry.reason, next))
+    })
 }
 
 /// Covers everything about an artifact that a decision depends on.

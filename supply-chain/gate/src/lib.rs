@@ -16,6 +16,7 @@ pub mod explanation;
 mod failover;
 mod gate;
 mod gathering;
+pub mod offline;
 pub mod packages;
 mod policy_file;
 mod results;

@@ -68,7 +68,7 @@ impl Summary {
         self.artifacts.iter().flat_map(|it| it.refusals.iter().filter(|refusal| refusal.stops(it.mode)))
     }
 
-    fn push(&mut self, decision: Decision, ledger: Option<&str>, mode: Enforcement) {
+    pub(crate) fn push(&mut self, decision: Decision, ledger: Option<&str>, mode: Enforcement) {
         self.allowed &= decision.passes(mode);
         self.artifacts.push(Decided {
             status: decision.verdict().word(),

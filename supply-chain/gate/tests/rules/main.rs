@@ -6,6 +6,7 @@ mod decisions;
 mod flooding;
 mod growth;
 mod nesting;
+mod offline;
 mod records;
 mod refusals;
 mod retention;
