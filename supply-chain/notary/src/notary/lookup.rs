@@ -116,6 +116,11 @@ impl Lookup {
         self.notary.allowance.reserve(bytes).await
     }
 
+    /// The records and alias entries that were read, for a caller that judges artifacts without the version ranges.
+    pub fn into_view(self) -> quorate_verdict::rule::View {
+        self.facts.into_view()
+    }
+
     /// Reports no progress.
     pub(super) fn quiet(self) -> Self {
         Self { is_quiet: true, ..self }
