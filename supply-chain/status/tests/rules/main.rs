@@ -1,0 +1,7 @@
+//! What customers see, tested with a publisher of an in-memory cluster.
+#![expect(clippy::unwrap_used, reason = "the helpers of tests")]
+
+mod continuity;
+mod customers;
+mod statuses;
+mod support;
