@@ -166,8 +166,10 @@ pub(super) const DEPENDENCIES: &[Dependency] = &[
     only(&["trail maintain"], &[&["work-dir"]], With(&["archive-to"])),
     only(&["tx"], &[AUTHOR, &["author"]], With(&["idempotency-key"])),
     only(&["tx"], &[AUTHOR], Without("author")),
-    only(&["verify"], &[TRANSPORT, TIMEOUT, TRUST_STORE, &["archive", "identity"]], With(&["old-policy"])),
-    only(&["verify"], &[MAX_AGE], With(&["receipt", "verdict"])),
+    only(&["verify"], &[TRANSPORT, &["known-only", "evidence-dir", "archive", "identity"]], With(&["old-policy"])),
+    only(&["verify"], &[TIMEOUT, &["trust-dir"]], With(&["old-policy", "status"])),
+    only(&["verify"], &[LEDGER, &["policy"]], Without("status")),
+    only(&["verify"], &[MAX_AGE], With(&["receipt", "verdict", "status"])),
     only(&["verify"], &[SINGLE], With(&["range"])),
     only(&["watch"], &[&["key-as"]], With(&["prefix"])),
 ];
