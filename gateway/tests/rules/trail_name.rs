@@ -117,6 +117,7 @@ fn body_for(route: &str) -> Value {
         "keys/" => json!({"value": "v"}),
         "transactions" => json!({"writes": [{"put": {"key": "k", "value": "v"}}]}),
         "gate" => json!({"artifacts": artifacts, "policy": "mode = \"enforce\""}),
+        "impact" => json!({}),
         "attestations" => json!({"document": statement(1)}),
         _ => json!({"artifacts": artifacts}),
     }

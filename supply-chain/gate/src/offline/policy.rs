@@ -38,7 +38,14 @@ impl WrittenPolicy {
                 Self::MAX_BYTES >> 20
             ));
         }
-        Ok(Self { policy: parse_policy(text)?, text: text.to_owned() })
+        let policy = parse_policy(text)?;
+        // Their expiry is judged by this machine's clock, and not by the time of the file.
+        if !policy.vex.is_empty() {
+            return Err(
+                "a saved verdict cannot rely on VEX statements; use `quorate advisory exempt`".to_owned()
+            );
+        }
+        Ok(Self { policy, text: text.to_owned() })
     }
 
     /// Replaces the age limit for the proofs that [`save`](super::save) accepts from the cluster.
@@ -48,9 +55,10 @@ impl WrittenPolicy {
         self
     }
 
-    /// Whether both give the same verdicts on a file, to which `mode` and `max_age` do not apply.
+    /// Whether both give the same verdicts on a file, to which `mode`, `max_age` and the records do not apply.
     pub(super) fn decides_like(self, other: &Self) -> bool {
-        GatePolicy { mode: other.policy.mode, max_age: other.policy.max_age, ..self.policy } == other.policy
+        let GatePolicy { mode, max_age, record, record_decisions, .. } = other.policy.clone();
+        GatePolicy { mode, max_age, record, record_decisions, ..self.policy } == other.policy
     }
 
     /// Its rules.
