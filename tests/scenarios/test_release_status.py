@@ -23,7 +23,8 @@ def test_a_customer_sees_a_withdrawal_and_refuses_the_earlier_status(work, url):
     work.sh("quorate notarize shop.tar.gz --release shop@2.4.1 && quorate release approve shop@2.4.1 shop.tar.gz")
     work.sh(f"quorate ledger create {work.ledger}.status")
     key = work.principal("reader", f"--ledger {work.ledger}")
-    work.sh(f"quorate access grant {key} --role writer --ledger {work.ledger}.status")
+    for role in ["reader", "writer"]:
+        work.sh(f"quorate access grant {key} --role {role} --ledger {work.ledger}.status")
     publisher = work.start(f"quorate release publish shop --to www --follow --api-key-file {key}")
     assert publisher.stdout.readline().startswith("wrote www/shop.status"), publisher.log.read_text()
     earlier = work.read("www/shop.status")

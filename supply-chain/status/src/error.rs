@@ -72,7 +72,7 @@ impl Diagnose for Error {
                 Kind::Refused.advise("reapply the lost refusals, and then run `quorate backup accept`")
             }
             Self::NoLedger { name, source } => source.diagnose().advise(format!(
-                "an administrator runs `quorate ledger create {name}`, and grants the publisher the role writer in it"
+                "an administrator runs `quorate ledger create {name}`, and grants the publisher the roles reader and writer in it"
             )),
             Self::Previous { .. } => Kind::Conflict.advise(
                 "check --to and --signing-key; if the file is damaged, remove it, and the copy in the status ledger is used",

@@ -26,6 +26,7 @@ mod peer;
 mod range;
 mod sigstore;
 mod snapshot;
+mod status;
 mod stored;
 mod target;
 mod verifiers;
@@ -43,6 +44,7 @@ static TARGET: LazyLock<Target> = LazyLock::new(|| {
         .chain(gateway::targets())
         .chain(admin::targets())
         .chain(archived::targets())
+        .chain(status::targets())
         .chain(stored::targets())
         .chain(otlp::targets())
         .chain(range::targets())

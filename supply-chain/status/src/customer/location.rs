@@ -13,6 +13,8 @@ use reqwest::{StatusCode, Url};
 use crate::check::{MAX_STATUS_BYTES, Refusal};
 use crate::error::Error;
 
+const ADVICE: &str = "write https://HOST/DIRECTORY/, or the path of a local copy";
+
 /// Where a status file is.
 #[derive(Debug, Clone)]
 pub enum Location {
@@ -28,12 +30,14 @@ impl Location {
         let name = format!("{product}.status");
         if !text.is_empty() && !text.contains("://") {
             let path = Path::new(text);
+            if !path.exists() {
+                return Err(Error::invalid(format!("--status {text} is not a file or a directory"), ADVICE));
+            }
             return Ok(Self::Path(if path.is_dir() { path.join(name) } else { path.to_owned() }));
         }
         let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-        let mut url = url.ok_or_else(|| {
-            Error::invalid("--status is neither a web address nor a path", "write https://HOST/DIRECTORY/")
-        })?;
+        let mut url =
+            url.ok_or_else(|| Error::invalid("--status is neither a web address nor a path", ADVICE))?;
         if !url.path().ends_with(".status") {
             // S3 reads a plus sign as a space.
             url.set_path(&format!("{}/{}", url.path().trim_end_matches('/'), name.replace('+', "%2B")));

@@ -3,9 +3,11 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use prost::Message as _;
-use quorate_client::{Ledger, Policy, PutOptions, Receipt, Transaction};
+use quorate_client::{Client, Ledger, Policy, PutOptions, Receipt, Transaction};
 use quorate_core::key::VerifierKey;
 use quorate_core::receipt::ReceiptExtra;
+use quorate_core::system::epochs::EpochChain;
+use quorate_verifier::follow_epoch;
 
 use super::key::PublisherKey;
 use crate::check::{self, NodeChange, Signed, Trust};
@@ -14,7 +16,9 @@ use crate::error::Error;
 /// A majority of the present nodes, for this ledger alone. The client's own policy may also have the URLs of witnesses.
 pub(super) async fn present_policy(ledger: &Ledger) -> Result<Policy, Error> {
     let (policy, cluster) = (ledger.policy().await?, ledger.client().cluster());
-    let nodes: Vec<VerifierKey> = policy.replicas(cluster).map(|node| node.key().clone()).collect();
+    let newest = newest_policy(ledger.client()).await;
+    let nodes: Vec<VerifierKey> =
+        newest.as_ref().unwrap_or(&policy).replicas(cluster).map(|node| node.key().clone()).collect();
     let log = policy.log(&format!("{cluster}/{}", ledger.name()));
     log.and_then(|log| Policy::majority(log.key(), &nodes).ok()).ok_or_else(|| {
         Error::invalid(
@@ -22,6 +26,18 @@ pub(super) async fn present_policy(ledger: &Ledger) -> Result<Policy, Error> {
             "use the policies that `quorate init` wrote",
         )
     })
+}
+
+/// The client learns of a change only once a minute, in which a second replacement could leave too few of the earlier nodes.
+async fn newest_policy(client: &Client) -> Option<Policy> {
+    let file = client.membership_file().await.ok()?;
+    let mut chain = EpochChain::begin(Policy::clone(&client.policy()), client.cluster().clone()).ok()?;
+    for proof in file.epochs() {
+        if follow_epoch(&mut chain, proof).is_err() {
+            break;
+        }
+    }
+    Some(chain.policy().clone())
 }
 
 /// Commits one value, and returns its receipt with at least this many cosignatures.

@@ -141,5 +141,22 @@ fn a_url_names_the_file_or_its_directory() {
             "{given}"
         );
     }
-    assert_eq!(["", "ftp://a.example/"].map(|given| reason(Location::parse(given, "shop"))), ["usage"; 2]);
+    assert_eq!(
+        ["", "ftp://a.example/", "a.example/status"].map(|given| reason(Location::parse(given, "shop"))),
+        ["usage"; 3]
+    );
+}
+
+/// Customers keep their trust file and their program for years.
+#[test]
+fn the_files_of_the_first_version_still_verify() {
+    let trust = Trust::parse(include_bytes!("../vectors/shop.trust")).unwrap();
+    let then = Freshness { now: Micros::from_secs(1_799_511_240).unwrap(), ..now() };
+    let verified = verify(&trust, include_bytes!("../vectors/shop.status"), then).unwrap();
+    let status = |contents| verified.answer(&artifact(contents).sha256, None).status;
+    assert_eq!(
+        ["shop 1\n", "shop 3\n", ""].map(status),
+        [State::Withdrawn, State::Published, State::Unknown]
+    );
+    assert_eq!(verified.document().trust, trust.sha256().to_string());
 }
