@@ -44,7 +44,7 @@ const PURE: &[&str] = &[
     "foundation/keys/",
     "supply-chain/versions/",
     "supply-chain/verdict/",
-    "supply-chain/status/src/check/",
+    "supply-chain/status/check/",
 ];
 
 /// The calls that create or name a file. Product code leaves them to `quorate_base::files`, which makes files private and durable.

@@ -28,12 +28,20 @@ const USES_ONLY: &[(&str, &[&str])] = &[
     ("ledger/", &["core/"]),
     ("foundation/keys/", &[]),
     ("supply-chain/versions/", &[]),
+    ("supply-chain/status/check/", &["core/", "foundation/keys/"]),
     ("supply-chain/verdict/", &["core/", "foundation/keys/", "supply-chain/versions/"]),
     ("archive/verify-export/", &["core/"]),
     ("client/verifier/", &["core/", "proto/"]),
     (
         "client/web/wasm/",
-        &["core/", "proto/", "foundation/keys/", "client/verifier/", "supply-chain/verdict/"],
+        &[
+            "core/",
+            "proto/",
+            "foundation/keys/",
+            "client/verifier/",
+            "supply-chain/status/check/",
+            "supply-chain/verdict/",
+        ],
     ),
     ("tests/model/", &["core/"]),
     // The checker of histories must not share code with the node that it checks.

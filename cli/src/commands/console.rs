@@ -1,11 +1,12 @@
 //! `quorate console`: the page for browsers, served from this machine or written to a file.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use quorate_client::files::publish;
 use quorate_context::policy_files;
 use quorate_core::name::{LedgerName, Origin};
 use quorate_core::policy::{Log, Policy};
+use quorate_gateway::console::{single_file, status_page};
 use reqwest::Url;
 use serde::Serialize;
 
@@ -24,11 +25,14 @@ secret, so do not share it. Press Ctrl-C to stop. To show what an advisory affec
 updates the local copy of the ledger that `quorate impact` uses.
 
 With --out, the page and your policy are written to a single file that you can host on your site,
-or sign and distribute. That file contains no secret and can read only public data.
+or sign and distribute. That file contains no secret and can read only public data. With
+--trust, the page instead checks downloads against the status that `quorate release publish`
+writes. Host it in the same directory.
 
   quorate console
   quorate console --context prod --ledger builds
-  quorate console --out verify.html --relay https://ledger.example/console/")]
+  quorate console --out verify.html --relay https://ledger.example/console/
+  quorate console --out site/index.html --trust site/shop.trust")]
 pub(crate) struct Args {
     /// Port to listen on at 127.0.0.1 [default: any free port]
     #[arg(long, value_name = "PORT", conflicts_with = "export")]
@@ -41,6 +45,10 @@ pub(crate) struct Args {
     /// URL of the node console through which the exported page reads [default: none, so the page only verifies receipts]
     #[arg(long, value_name = "URL", requires = "export", value_parser = parse_relay)]
     relay: Option<Url>,
+
+    /// Trust file of a product, for a page that checks its downloads against the published status
+    #[arg(long, value_name = "FILE", requires = "export", conflicts_with = "relay")]
+    trust: Option<PathBuf>,
 }
 
 /// The document `console`.
@@ -52,15 +60,15 @@ struct Document {
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     require_built()?;
+    if let (Some(path), Some(trust)) = (&args.export, &args.trust) {
+        let trust = quorate_status::read_trust(trust)?;
+        return export(global, path, &status_page(trust.product(), &trust.series(), &trust.to_string()));
+    }
     let (settings, output) = (global.settings()?, global.output());
     let ledger = global.chosen_ledger()?;
     if let Some(path) = &args.export {
         let policy = exported_policy(global, policy_files::load(&settings.policy)?, ledger.as_ref())?;
-        let page = quorate_gateway::console::single_file(&policy, ledger.as_ref(), args.relay.as_ref());
-        publish(path, page.as_bytes())?;
-        let file = path.display().to_string();
-        let said = format!("the page is in {}\n", text::line(&file));
-        return output.result("console", &Document { url: None, file: Some(file) }, |_| said);
+        return export(global, path, &single_file(&policy, ledger.as_ref(), args.relay.as_ref()));
     }
     block_on(async {
         let mut stop = StopSignal::listen()?.or_terminal_closes()?;
@@ -73,6 +81,13 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         stop.received().await;
         Ok(Exit::Done)
     })
+}
+
+fn export(global: &Global, path: &Path, page: &str) -> Result<Exit, CliError> {
+    publish(path, page.as_bytes())?;
+    let file = path.display().to_string();
+    let said = format!("the page is in {}\n", text::line(&file));
+    global.output().result("console", &Document { url: None, file: Some(file) }, |_| said)
 }
 
 pub(super) fn require_built() -> Result<(), CliError> {

@@ -6,6 +6,7 @@ import { digestsOf } from '../src/verifier.js'
 import { address, type Context } from './context.js'
 import { commitDocuments, documents } from './documents.js'
 import { type Child, code, field, fill, form, h, heading, name, p, submit, VERBATIM } from './dom.js'
+import { dropZone } from './drop.js'
 import { card, failure, later } from './parts.js'
 import { type Checked, summarize } from './summary.js'
 import { matchCard, receiptCard, verdictCard } from './verdict.js'
@@ -45,10 +46,10 @@ export function check(context: Context): Child {
   if (given) showText(given)
   return [
     heading('Check an artifact', 'See who vouches for an artifact, and since when. Your browser verifies the result.'),
-    dropZone(context.signal, (files) => {
+    dropZone((files) => {
       text.value = ''
       show({}, (context) => checkFiles(context, files))
-    }),
+    }, context.signal),
     form(
       () => showText(text.value),
       field('Or paste a SHA-256, a package URL, a receipt or a git commit', text),
@@ -56,36 +57,6 @@ export function check(context: Context): Child {
     ),
     results,
   ]
-}
-
-function dropZone(signal: AbortSignal, take: (files: File[]) => void): HTMLElement {
-  const input = h('input', { type: 'file', multiple: true, class: 'unseen' })
-  input.addEventListener('change', () => {
-    if (input.files?.length) take([...input.files])
-    // So that the same file can be chosen again.
-    input.value = ''
-  })
-  const zone = h(
-    'label',
-    { class: 'drop' },
-    input,
-    h('strong', {}, 'Choose a file, or drop it here'),
-    h('span', { class: 'muted' }, 'It is hashed on this device and never uploaded.'),
-  )
-  // Anywhere on the page: a file that misses the zone would be opened in the page's place.
-  for (const type of ['dragover', 'dragleave', 'drop'] as const) {
-    addEventListener(
-      type,
-      (event) => {
-        if (!event.dataTransfer?.types.includes('Files')) return
-        event.preventDefault()
-        zone.classList.toggle('over', type === 'dragover')
-        if (type === 'drop') take([...event.dataTransfer.files])
-      },
-      { signal },
-    )
-  }
-  return zone
 }
 
 async function checkHash(context: Checking, hash: string, subject: Child, caveat?: Child): Promise<HTMLElement> {

@@ -16,6 +16,16 @@ export interface Config {
   wasm?: string
 }
 
+/** From `quorate console --out FILE --trust FILE`. */
+export interface StatusConfig {
+  source: 'status'
+  product: string
+  /** Names the series of statuses whose latest one is remembered. */
+  series: string
+  trust: string
+  wasm: string
+}
+
 export const isGateway = ({ source, node }: Config) => source === 'node' && typeof node !== 'number'
 
 export interface App {

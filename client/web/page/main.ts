@@ -18,6 +18,7 @@ import {
   OWN_POLICY,
   policyStorage,
   SINGLE_LEDGER,
+  type StatusConfig,
   storage,
 } from './context.js'
 import { byId, type Child, code, fill, h, heading, muted, row, saveButton } from './dom.js'
@@ -25,6 +26,7 @@ import { impact } from './impact.js'
 import { incidents } from './incidents.js'
 import { byLedgerName, capital, card, hostOf, replicaName, sentence } from './parts.js'
 import { search } from './search.js'
+import { startStatus } from './status.js'
 import { source, trust } from './trust.js'
 
 const VIEWS = new Map<string, (context: Context) => Child>(
@@ -74,11 +76,12 @@ function showLie(error: QuorateError, config: Config): void {
   lies.set(replica.endpoint, { element, hasEvidence: !!evidence })
 }
 
-async function open(): Promise<App> {
+async function open(): Promise<void> {
   const inFile = document.getElementById('config')?.textContent
   const secret = inFile ? undefined : takeSecret()
-  const config: Config = JSON.parse(inFile ?? toText(await new Relay('.', secret).fetch('config.json')) ?? '')
+  const config: Config | StatusConfig = JSON.parse(inFile ?? toText(await new Relay('.', secret).fetch('config.json')) ?? '')
   if (config.wasm) useWasm(fromBase64(config.wasm))
+  if (config.source === 'status') return startStatus(config)
   const relay = inFile ? (config.relay ?? undefined) : '.'
   const own = policyStorage?.getItem(OWN_POLICY)
   const client = await Client.create({
@@ -88,7 +91,7 @@ async function open(): Promise<App> {
     storage,
     onLie: (error) => showLie(error, config),
   })
-  return { config, client, relay: relay ? new Relay(relay, secret) : undefined, hasOwnPolicy: !!own }
+  start({ config, client, relay: relay ? new Relay(relay, secret) : undefined, hasOwnPolicy: !!own })
 }
 
 function route({ config, client }: App) {
@@ -165,4 +168,4 @@ function start(app: App): void {
 
 // The address of a new `quorate console` on the same port differs only after the `#`, which loads nothing.
 addEventListener('hashchange', () => location.hash.startsWith('#secret=') && location.reload())
-open().then(start, (error: Error) => fill(byId('view'), heading('The page cannot start'), sentence(error.message)))
+open().catch((error: Error) => fill(byId('view'), heading('The page cannot start'), sentence(error.message)))

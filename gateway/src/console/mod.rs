@@ -14,7 +14,8 @@
 //! | `POST impact` | what an advisory or a package affects, from the user's copy of the ledger; not on nodes or gateways |
 //! | `POST session` | signs in with the key or token in the body, or out without one; not on nodes or gateways |
 
-pub(crate) mod guard;
+pub(crate) mod export;
+mod guard;
 mod host;
 mod impact;
 mod node;
@@ -22,6 +23,7 @@ pub(crate) mod public;
 pub(crate) mod server;
 mod user;
 
+pub use export::{single_file, status_page};
 pub use node::serve_for_node;
-pub use server::{IS_BUILT, single_file};
+pub use server::IS_BUILT;
 pub use user::serve_for_user;

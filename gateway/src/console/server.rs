@@ -15,18 +15,13 @@ use axum::http::{StatusCode, Uri};
 use axum::middleware::{Next, from_fn_with_state, map_request_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, any, get, post};
-use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::read::GzEncoder;
 use percent_encoding::percent_decode_str;
 use quorate_client::{NodeId, RelayTarget};
-use quorate_core::hash::sha256;
-use quorate_core::name::LedgerName;
-use quorate_core::policy::Policy;
 use quorate_net::http::Deadlines;
 use quorate_net::tls::{self, Limits, Security};
-use reqwest::Url;
 use serde_json::json;
 use tokio::sync::Semaphore;
 
@@ -172,11 +167,11 @@ async fn send_file(file: &'static File, headers: HeaderMap) -> Response {
     }
 }
 
-const HTML: &str = include_str!(concat!(env!("OUT_DIR"), "/index.html"));
-const STYLE: &str = include_str!(concat!(env!("OUT_DIR"), "/console.css"));
-const SCRIPT: &str = include_str!(concat!(env!("OUT_DIR"), "/console.js"));
+pub(super) const HTML: &str = include_str!(concat!(env!("OUT_DIR"), "/index.html"));
+pub(super) const STYLE: &str = include_str!(concat!(env!("OUT_DIR"), "/console.css"));
+pub(super) const SCRIPT: &str = include_str!(concat!(env!("OUT_DIR"), "/console.js"));
 const SCRIPT_BROTLI: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/console.js.br"));
-const WASM: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/quorate.wasm"));
+pub(super) const WASM: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/quorate.wasm"));
 const WASM_BROTLI: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/quorate.wasm.br"));
 
 /// Whether this program has the page.
@@ -219,35 +214,9 @@ impl File {
 }
 
 /// The content security policy for these sources. With trusted types, the browser refuses to read any string as markup.
-fn security_policy(script: &str, style: &str, connect: &str) -> String {
+pub(super) fn security_policy(script: &str, style: &str, connect: &str) -> String {
     format!(
         "default-src 'none'; script-src {script} 'wasm-unsafe-eval'; style-src {style}; connect-src {connect}; img-src data:; \
          base-uri 'none'; form-action 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
-    )
-}
-
-/// The page with its verifier and a policy, as one file that loads nothing and connects to `relay` alone.
-pub fn single_file(policy: &Policy, ledger: Option<&LedgerName>, relay: Option<&Url>) -> String {
-    let by_hash = |text: &str| format!("'sha256-{}'", sha256(&[text.as_bytes()]).to_base64());
-    let connect = relay.map_or_else(|| "'none'".to_owned(), |url| url.origin().ascii_serialization());
-    let security = security_policy(&by_hash(SCRIPT), &by_hash(STYLE), &connect);
-    let config = json!({
-        "source": "file",
-        "policy": policy.to_string(),
-        "ledger": ledger.map(LedgerName::as_str),
-        "relay": relay.map(Url::as_str),
-        "wasm": BASE64_STANDARD.encode(WASM),
-    });
-    // No name in the policy may end the element.
-    let config = config.to_string().replace('<', "\\u003c");
-    let head =
-        format!(r#"<meta http-equiv="Content-Security-Policy" content="{security}"><style>{STYLE}</style>"#);
-    let scripts = format!(
-        r#"<script type="application/json" id="config">{config}</script><script type="module">{SCRIPT}</script>"#
-    );
-    HTML.replacen(r#"<link rel="stylesheet" href="console.css">"#, &head, 1).replacen(
-        r#"<script type="module" src="console.js"></script>"#,
-        &scripts,
-        1,
     )
 }

@@ -10,7 +10,6 @@
 //! | verify a status without I/O or a clock | [`check`] |
 #![deny(missing_docs)]
 
-pub mod check;
 mod customer;
 mod error;
 mod publish;
@@ -18,3 +17,4 @@ mod publish;
 pub use customer::{Checked, Customer, Location, read_trust};
 pub use error::Error;
 pub use publish::{Listed, Options, Publication, Publisher, PublisherKey};
+pub use quorate_status_check as check;

@@ -21,7 +21,7 @@ pub(crate) struct Question {
     pub(crate) ask: String,
     policy: String,
     pub(crate) ledger: String,
-    /// The note of the newest checkpoint that was accepted before; empty if there is none.
+    /// The newest checkpoint or release status that was accepted before; empty if there is none.
     pub(crate) trusted: String,
     /// The nodes whose cosignatures do not count.
     pub(crate) convicted: Vec<u64>,
@@ -37,7 +37,7 @@ pub(crate) struct Question {
     pub(crate) index: u64,
     pub(crate) limit: u32,
     pub(crate) values: bool,
-    /// Each is `hash:HEX` or a package URL.
+    /// Each is `hash:HEX` or a package URL. For a release status, each is a SHA-256 in hex.
     pub(crate) identities: Vec<String>,
     /// Ledger keys that list version ranges.
     pub(crate) range_keys: Vec<String>,

@@ -13,7 +13,7 @@ use crate::hashing::Hashers;
 use crate::lookup::Lookup;
 use crate::reads::{self, Cursor, Page};
 use crate::shapes::{self, base64, object};
-use crate::{cluster, decisions, incidents, offline, records, trails};
+use crate::{cluster, decisions, incidents, offline, records, releases, trails};
 
 /// A listing, a lookup and a file that is hashed each have an instance of the module to themselves.
 #[derive(Default)]
@@ -80,6 +80,7 @@ impl Instance {
             "origin" => offline::origin(exchange),
             "evidence" => offline::evidence(exchange),
             "ledgerPolicy" => offline::ledger_policy(exchange),
+            "releaseStatus" => releases::status(exchange),
             "record" => Ok(records::parse(exchange)),
             "key" => records::key(exchange),
             "trail" => trails::describe(exchange),

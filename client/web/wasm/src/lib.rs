@@ -15,5 +15,6 @@ mod lookup;
 mod offline;
 mod reads;
 mod records;
+mod releases;
 mod shapes;
 mod trails;

@@ -4,8 +4,6 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use quorate_base::files::{self, Readers};
-use quorate_core::hash::Hash;
-use quorate_core::position::Micros;
 
 use super::location::read_bounded;
 use crate::check::{Seen, Trust};
@@ -35,8 +33,7 @@ impl Memory {
             if self.read()?.is_some_and(|saved| saved.issued >= seen.issued) {
                 return Ok(());
             }
-            let line = format!("{} {}\n", seen.issued.get(), seen.sha256);
-            files::replace(&self.path, line.as_bytes(), Readers::Owner)
+            files::replace(&self.path, format!("{seen}\n").as_bytes(), Readers::Owner)
         };
         save().map_err(|error| self.failed(&error))
     }
@@ -46,11 +43,11 @@ impl Memory {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             bytes => bytes?,
         };
-        let parse = || {
-            let (issued, sha256) = str::from_utf8(&bytes).ok()?.trim_end().split_once(' ')?;
-            Some(Seen { issued: Micros::new(issued.parse().ok()?), sha256: Hash::from_hex(sha256).ok()? })
-        };
-        parse().map(Some).ok_or_else(|| io::Error::other("it is damaged"))
+        str::from_utf8(&bytes)
+            .ok()
+            .and_then(Seen::parse)
+            .map(Some)
+            .ok_or_else(|| io::Error::other("it is damaged"))
     }
 
     fn failed(&self, error: &io::Error) -> Error {

@@ -5,7 +5,7 @@ use std::fmt;
 use quorate_core::receipt::Receipt;
 use quorate_core::text;
 
-use super::refusal::Refusal;
+use crate::refusal::Refusal;
 
 /// The longest status file that is read: the largest value of a default cluster in base64, and the changes of nodes.
 pub const MAX_STATUS_BYTES: usize = 8 << 20;
@@ -15,13 +15,16 @@ const HEADER: &str = "c2sp.org/tlog-proof@v1\n";
 
 /// A status file whose form is right. Nothing in it is verified. Prints as the file.
 #[derive(Debug)]
-pub(crate) struct StatusFile {
-    pub(crate) changes: Vec<Receipt>,
-    pub(crate) status: Receipt,
+pub struct StatusFile {
+    /// The changes of nodes, oldest first.
+    pub changes: Vec<Receipt>,
+    /// The status.
+    pub status: Receipt,
 }
 
 impl StatusFile {
-    pub(crate) fn parse(file: &[u8]) -> Result<Self, Refusal> {
+    /// Splits a file into its receipts.
+    pub fn parse(file: &[u8]) -> Result<Self, Refusal> {
         if file.len() > MAX_STATUS_BYTES {
             return Err(malformed(format!("it is longer than {MAX_STATUS_BYTES} bytes")));
         }

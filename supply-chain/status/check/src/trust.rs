@@ -7,7 +7,7 @@ use quorate_core::key::{SignatureType, VerifierKey};
 use quorate_core::policy::Policy;
 use quorate_core::text;
 
-use super::refusal::Refusal;
+use crate::refusal::Refusal;
 
 /// The longest trust file that is read.
 pub const MAX_TRUST_BYTES: usize = 64 << 10;
@@ -17,12 +17,14 @@ const PREFIX: &str = "# quorate-status-";
 /// What a customer trusts for one product. Prints as its file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trust {
-    pub(crate) product: String,
-    pub(crate) publisher: VerifierKey,
+    /// The product whose status it verifies.
+    pub product: String,
+    /// The key that signs the statuses.
+    pub publisher: VerifierKey,
     /// No status counts for longer, whatever expiry it states.
-    pub(crate) max_lifetime_secs: u64,
+    pub max_lifetime_secs: u64,
     /// It lists one log, and requires cosignatures.
-    pub(crate) policy: Policy,
+    pub policy: Policy,
 }
 
 impl Trust {

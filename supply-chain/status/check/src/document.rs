@@ -10,7 +10,7 @@ use quorate_keys::registry::RELEASE_STATUS;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::refusal::Refusal;
+use crate::refusal::Refusal;
 
 /// What a status says about a release or an artifact.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,19 +69,22 @@ pub struct Document {
 /// Names the nodes that certify what follows it. Unlike the cluster's own record of the change, it has no addresses.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct NodeChange {
-    pub(crate) product: String,
-    pub(crate) policy: String,
+pub struct NodeChange {
+    /// The product.
+    pub product: String,
+    /// The trust policy that verifies the next receipt.
+    pub policy: String,
 }
 
 /// A value that the publisher signs.
-pub(crate) trait Signed: Serialize + DeserializeOwned {
+pub trait Signed: Serialize + DeserializeOwned {
     /// The first line, which keeps a signature from counting for another kind of value.
     const HEADER: &str;
 
     /// Its key in the status ledger.
     fn key(product: &str) -> Key;
 
+    /// The product that it is about.
     fn product(&self) -> &str;
 
     /// The text that is signed.

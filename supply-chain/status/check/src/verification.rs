@@ -1,5 +1,6 @@
 //! The customer's check.
 
+use std::fmt;
 use std::time::Duration;
 
 use quorate_core::hash::{Hash, sha256};
@@ -7,10 +8,10 @@ use quorate_core::policy::{MAX_CLOCK_SKEW_S, Policy};
 use quorate_core::position::Micros;
 use quorate_core::receipt::{Receipt, ReceiptError, VerifiedReceipt};
 
-use super::document::{Document, Entry, NodeChange, Signed, State};
-use super::file::StatusFile;
-use super::refusal::Refusal;
-use super::trust::Trust;
+use crate::document::{Document, Entry, NodeChange, Signed, State};
+use crate::file::StatusFile;
+use crate::refusal::Refusal;
+use crate::trust::Trust;
 
 /// The latest status of a [series](Trust::series) that a customer has seen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,6 +20,20 @@ pub struct Seen {
     pub issued: Micros,
     /// The SHA-256 of its signed text.
     pub sha256: Hash,
+}
+
+impl Seen {
+    /// Reads what [`Display`](fmt::Display) writes.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (issued, sha256) = text.trim_end().split_once(' ')?;
+        Some(Self { issued: Micros::new(issued.parse().ok()?), sha256: Hash::from_hex(sha256).ok()? })
+    }
+}
+
+impl fmt::Display for Seen {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.issued.get(), self.sha256)
+    }
 }
 
 /// What a status is compared with to decide whether it is current.
@@ -76,7 +91,7 @@ pub fn verify(trust: &Trust, file: &[u8], freshness: Freshness) -> Result<Verifi
 }
 
 /// The policy after these changes of nodes. Each needs the publisher and a quorum of the nodes before it, as a status does.
-pub(crate) fn follow(trust: &Trust, changes: &[Receipt]) -> Result<Policy, Refusal> {
+pub fn follow(trust: &Trust, changes: &[Receipt]) -> Result<Policy, Refusal> {
     changes.iter().try_fold(trust.policy.clone(), |policy, receipt| {
         let change: NodeChange = certified(trust, &policy, receipt)?;
         let next = Policy::parse(&change.policy).ok();
@@ -86,7 +101,7 @@ pub(crate) fn follow(trust: &Trust, changes: &[Receipt]) -> Result<Policy, Refus
 }
 
 /// The value that a receipt proves to be committed, if the publisher has signed it. The policy lists only the status ledger.
-pub(crate) fn certified<T: Signed>(trust: &Trust, policy: &Policy, receipt: &Receipt) -> Result<T, Refusal> {
+pub fn certified<T: Signed>(trust: &Trust, policy: &Policy, receipt: &Receipt) -> Result<T, Refusal> {
     let verified = receipt.verify(policy).map_err(|error| match error {
         ReceiptError::Policy(error) => Refusal::NotCertified(error.to_string()),
         error => Refusal::Malformed(error.to_string()),
