@@ -7,7 +7,7 @@ use quorate_tests::{house::root, shell::Shell};
 use crate::{access::done, credentials::support::node};
 
 /// The only files that other users may read, as `docs/security.md` lists them. Digests are written as `HASH`.
-const PUBLISHED: [&str; 10] = [
+const PUBLISHED: [&str; 12] = [
     "chart.svg",
     "checkpoint",
     "console.html",
@@ -18,6 +18,8 @@ const PUBLISHED: [&str; 10] = [
     "receipts/HASH.tlog-proof",
     "sigstore/signing_config.json",
     "sigstore/trusted_root.json",
+    "site/new.status",
+    "site/new.trust",
 ];
 
 const ONLINE: &str = r#"
@@ -30,6 +32,7 @@ quorate erase person/1 --revision 1 --i-understand person/1 --receipt erase.tlog
 quorate export --since 1h --out range.csv
 quorate notarize ../app --sbom ../app.cdx.json --receipt-dir receipts
 quorate authenticate ../app --receipt-dir receipts
+quorate authenticate ../app --save-verdict app.verdict
 quorate inspect ../app --save-sbom sbom.json
 quorate sql 'SELECT 1'
 quorate sql 'SELECT 1' --database sql.sqlite
@@ -41,6 +44,8 @@ quorate unsupport pkg:npm/left@1.0.0 --dry-run --database unsupport.sqlite
 quorate advisory import - --dry-run --vulnerabilities --database preview.sqlite <<<'[]' && test -f preview.sqlite
 quorate untrust 'pkg:npm/left@*' --advisory DEMO-1
 quorate impact --vex vex.json
+echo new >../new; quorate notarize ../new --release new@1 && quorate release approve new@1 ../new
+quorate release publish new --to site
 quorate notarize ../app --release app@1
 quorate release list --database list.sqlite
 quorate release explain app@1 --database explain.sqlite
@@ -122,8 +127,18 @@ fn only_the_files_that_are_meant_to_be_published_can_be_read_by_other_users() {
 
 #[test]
 fn every_command_with_an_option_for_its_output_is_run_above() {
-    const OPTIONS: [&str; 9] =
-        ["out", "receipt", "receipt-dir", "save-sbom", "vex", "chart", "database", "dir", "recovery-dir"];
+    const OPTIONS: [&str; 10] = [
+        "out",
+        "receipt",
+        "receipt-dir",
+        "save-sbom",
+        "save-verdict",
+        "vex",
+        "chart",
+        "database",
+        "dir",
+        "recovery-dir",
+    ];
     const ONLY_READ: [&str; 3] = ["quorate verify", "quorate ledger verify", "quorate import immudb"];
     let reference = std::fs::read_to_string(root().join("docs/reference/cli.md")).unwrap();
     let mut command = "";
