@@ -1,6 +1,6 @@
 //! The customer's check.
 
-use std::time::Duration;
+use core::time::Duration;
 
 use quorate_core::hash::{Hash, sha256};
 use quorate_core::policy::{MAX_CLOCK_SKEW_S, Policy};
