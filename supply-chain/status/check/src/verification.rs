@@ -1,7 +1,7 @@
 //! The customer's check.
 
+use core::time::Duration;
 use std::fmt;
-use std::time::Duration;
 
 use quorate_core::hash::{Hash, sha256};
 use quorate_core::policy::{MAX_CLOCK_SKEW_S, Policy};
