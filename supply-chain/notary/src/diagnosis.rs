@@ -88,7 +88,7 @@ impl Diagnose for ReleaseError {
             )),
             Self::Size => Kind::Invalid.advise("notarize an archive of the files, or split the product"),
             Self::ReasonTooLong => Kind::Invalid.advise("shorten it, and link to the details; nothing was changed"),
-            Self::Denied(_) => Kind::Refused.diagnosis().because("lift_denied").advise("ask a notary or an administrator"),
+            Self::Denied(_) | Self::NotAnnounced(_) => Kind::Refused.diagnosis().because("lift_denied").advise("ask a notary or an administrator"),
         }
     }
 }

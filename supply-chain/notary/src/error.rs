@@ -227,8 +227,13 @@ pub enum ReleaseError {
     #[error("a public reason can have at most {} characters", ApprovedRelease::MAX_PUBLIC_REASON)]
     ReasonTooLong,
     /// The nodes do not let the caller write the approval.
-    #[error("the caller's role cannot approve the release {0}, or give it a public reason")]
+    #[error("the caller's role cannot approve the release {0}")]
     Denied(Release),
+    /// The untrust is in force, but the nodes do not let the caller mark it as deliberate.
+    #[error(
+        "gates now refuse the release {0}, but the caller's role cannot announce its withdrawal to customers"
+    )]
+    NotAnnounced(Release),
 }
 
 impl AdvisoryError {

@@ -50,7 +50,7 @@ pub struct ApprovedRelease {
     pub release: Release,
     /// Its artifacts, in ascending order.
     pub digests: Vec<Hash>,
-    /// What customers are told while it is withdrawn. Escape it before displaying it.
+    /// What customers are told while it is withdrawn, which is empty if the notary gave no reason. Escape it before displaying it.
     pub public_reason: Option<String>,
     /// The transaction that fixed the digests.
     pub index: LogIndex,

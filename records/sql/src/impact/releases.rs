@@ -96,7 +96,9 @@ impl Releases {
             status: if is_withdrawn { ReleaseState::WITHDRAWN } else { worst.word() },
             stopped: is_withdrawn || artifacts.iter().any(|it| it.stopped),
             approved: approval.is_some(),
-            public_reason: approval.and_then(|it| it.public_reason.clone()).filter(|_| is_withdrawn),
+            public_reason: approval
+                .and_then(|it| it.public_reason.clone())
+                .filter(|it| is_withdrawn && !it.is_empty()),
             artifacts,
         }
     }

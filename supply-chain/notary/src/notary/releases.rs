@@ -1,6 +1,6 @@
 //! Approves, withdraws and reads releases.
 
-use quorate_client::{Bytes, Hash, Precondition, PutOptions, Query, Transaction};
+use quorate_client::{Bytes, Committed, Hash, Precondition, PutOptions, Query, Transaction};
 use quorate_keys::Key;
 use quorate_verdict::{ApprovedRelease, Release};
 
@@ -69,7 +69,8 @@ impl Notary {
         let mut recorded = self.notarize(artifacts, &options).await?;
         // This comes last, so that a release is never published with artifacts that lack the approver's record.
         let value = ApprovedRelease::encode(release, &digests);
-        self.replace(&lookup, release, release.key(), Some(value.into()), &mut recorded).await?;
+        let refusal = ReleaseError::Denied(release.clone());
+        recorded.add_transaction(self.replace(&lookup, release.key(), value.into(), refusal).await?);
         Ok(recorded)
     }
 
@@ -89,34 +90,29 @@ impl Notary {
         let mut recorded = self.untrust(&vec![release.artifact()].into(), claim).await?;
         let was_withdrawn = before?.iter().any(|it| it.standing.is_some());
         // The reason of a withdrawal that was lifted must not be shown again.
-        let earlier = lookup.complete(|facts| facts.public_reason(release)).await?;
-        if public_reason.is_some() || (earlier.is_some() && !was_withdrawn) {
-            let value = public_reason.map(|text| Bytes::copy_from_slice(text.as_bytes()));
-            self.replace(&lookup, release, release.reason_key(), value, &mut recorded).await?;
-        }
+        let earlier = lookup.complete(|facts| facts.public_reason(release)).await?.filter(|_| was_withdrawn);
+        // It is written even if it is empty, because only a notary can write it: it shows that the withdrawal is deliberate.
+        let reason = public_reason.map(str::to_owned).or(earlier).unwrap_or_default();
+        let refusal = ReleaseError::NotAnnounced(release.clone());
+        recorded.add_transaction(self.replace(&lookup, release.reason_key(), reason.into(), refusal).await?);
         Ok(recorded)
     }
 
-    /// Sets or deletes a key that `lookup` has read. Without the precondition, a leader could hold the write back past a later one.
+    /// Sets a key that `lookup` has read. Without the precondition, a leader could hold the write back past a later one.
     async fn replace(
         &self,
         lookup: &Lookup,
-        release: &Release,
         key: Key,
-        value: Option<Bytes>,
-        recorded: &mut Recorded,
-    ) -> Result<(), Error> {
+        value: Bytes,
+        refusal: ReleaseError,
+    ) -> Result<Committed, Error> {
         let revision = lookup.revisions.get(&key.to_string()).copied();
-        let transaction =
-            Transaction::new().precondition(Precondition::RevisionEquals(key.clone().into(), revision));
-        let transaction = match value {
-            Some(value) => transaction.put_reserved(key, value, PutOptions::new()),
-            None => transaction.delete(key),
-        };
+        let transaction = Transaction::new()
+            .precondition(Precondition::RevisionEquals(key.clone().into(), revision))
+            .put_reserved(key, value, PutOptions::new());
         match self.ledger.commit(transaction).await {
-            Err(error) if error.is_sealed() => return Err(ReleaseError::Denied(release.clone()).into()),
-            result => recorded.add_transaction(result?),
+            Err(error) if error.is_sealed() => Err(refusal.into()),
+            result => Ok(result?),
         }
-        Ok(())
     }
 }

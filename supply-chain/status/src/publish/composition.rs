@@ -52,7 +52,7 @@ pub(super) fn compose(
             (Standing::Withheld(why), before) => {
                 warnings.push(format!(
                     "{release} is unknown to customers, because {why}; to announce a withdrawal, a notary runs \
-                     `quorate release withdraw {release} --public-reason TEXT`"
+                     `quorate release withdraw {release}`"
                 ));
                 let Some(before) = before else { continue };
                 Entry { status: State::Unknown, ..before }

@@ -95,7 +95,7 @@ async fn standing_by_name(
         Some(reason) if objection.is_own && !is_lifted_since_reason(source, &approved.release).await? => {
             Standing::Withdrawn(Some(reason.clone()).filter(|reason| !reason.is_empty()))
         }
-        _ => Standing::Withheld(format!("it is {} without a public reason", objection.what)),
+        _ => Standing::Withheld(format!("it is {}", objection.what)),
     })
 }
 

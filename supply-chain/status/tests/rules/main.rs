@@ -3,5 +3,6 @@
 
 mod continuity;
 mod customers;
+mod model;
 mod statuses;
 mod support;

@@ -9,7 +9,7 @@ use quorate_client::Micros;
 use quorate_gate::{Enforcement, Gate, GatePolicy};
 use quorate_notary::{
     Artifact, Artifacts, Claim, Error, NotarizeOptions, Notary, Package, ProductScope, Record, Release,
-    Retractable,
+    ReleaseError, Retractable,
 };
 
 use super::operation::Step;
@@ -47,7 +47,7 @@ struct Model {
     labels: BTreeSet<(Name, Name, Actor)>,
     approved: BTreeMap<Name, Name>,
     withdrawn: BTreeSet<Name>,
-    reasons: BTreeMap<Name, Option<Name>>,
+    reasons: BTreeMap<Name, Name>,
     is_exempt: bool,
 }
 
@@ -169,16 +169,21 @@ impl Model {
                 let may_be_reset = self.releases_of(file).any(|it| self.reasons.contains_key(it));
                 (!(is_possible && may_be_reset)).then_some(is_possible)
             }
+            Operation::Withdraw(..) => Some(*actor == Actor::Notary),
             _ => (*actor == Actor::Notary).then_some(true),
         }
     }
 
     fn apply(&mut self, &Step(actor, ref operation): &Step<Operation>, result: &Result<(), Error>) {
         // The records come before the approval itself.
-        let is_recorded =
-            matches!(result, Ok(()) | Err(Error::Release(quorate_notary::ReleaseError::Denied(_))));
+        let is_recorded = matches!(result, Ok(()) | Err(Error::Release(ReleaseError::Denied(_))));
         if let Operation::Add(file, release) | Operation::Approve(release, file, _) = *operation {
             self.labels.extend(is_recorded.then_some((file, release, actor)));
+        }
+        if let (Operation::Withdraw(release, _), Err(Error::Release(ReleaseError::NotAnnounced(_)))) =
+            (operation, result)
+        {
+            self.withdrawn.insert(release);
         }
         if result.is_err() || actor != Actor::Notary {
             return;
@@ -187,9 +192,9 @@ impl Model {
             Operation::Add(..) => {}
             Operation::Approve(release, file, _) => self.approved.extend([(release, file)]),
             Operation::Withdraw(release, reason) => {
-                if self.withdrawn.insert(release) || reason.is_some() {
-                    self.reasons.insert(release, reason);
-                }
+                let earlier = self.reasons.get(release).copied().filter(|_| self.withdrawn.contains(release));
+                self.withdrawn.insert(release);
+                self.reasons.insert(release, reason.or(earlier).unwrap_or_default());
             }
             Operation::Lift(release) => self.withdrawn.retain(|it| *it != release),
             Operation::Exempt | Operation::EndException => {
@@ -214,11 +219,7 @@ impl Model {
             .map(|it| (it.release.to_string(), it.digests.clone(), it.public_reason.as_deref()))
             .collect();
         let expected = |(release, file): (&Name, &Name)| {
-            (
-                (*release).to_owned(),
-                vec![artifact(file).all()[0].sha256],
-                self.reasons.get(release).copied().flatten(),
-            )
+            ((*release).to_owned(), vec![artifact(file).all()[0].sha256], self.reasons.get(release).copied())
         };
         coverage.count("approved", !found.is_empty());
         coverage.count("withdrawn", self.is_withdrawn("clean"));
@@ -279,5 +280,7 @@ fn a_label_alone_gains_nothing() {
         // The approval keeps the file in its release.
         Step(Notary, Withdraw("shop@1", Some("upgrade"))),
         Step(Builder, Add("left", "shop@1")),
+        // A build key can stop a release, but cannot tell customers anything.
+        Step(Builder, Withdraw("shop@2", Some("upgrade"))),
     ]);
 }
