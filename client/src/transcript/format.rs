@@ -181,24 +181,3 @@ pub(crate) fn decode(mut bytes: Bytes) -> Result<BTreeMap<String, Parts>, Error>
         false => Err(unproven(format!("it has more than {MAX_PARTS} parts or {MAX_LEDGERS} ledgers"))),
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use quorate_proto::v1;
-
-    use super::*;
-
-    fn history_with(operations: usize, value: Vec<u8>) -> Result<v1::HistoryResponse, Error> {
-        let mut operations = vec![v1::RevealedOperation::default(); operations];
-        operations[0].content = Some(v1::Content { value: value.into(), ..v1::Content::default() });
-        let writes = vec![v1::Transaction { operations, ..v1::Transaction::default() }];
-        let page = v1::HistoryResponse { writes, ..v1::HistoryResponse::default() };
-        Response::new(TreeSize::ZERO, &page, &"a test".into()).decode()
-    }
-
-    #[test]
-    fn a_flood_of_empty_messages_is_not_decoded_but_a_value_that_looks_like_one_is() {
-        history_with(MAX_FIELDS, Vec::new()).unwrap_err();
-        history_with(10_000, [0x0a, 0].repeat(2 * MAX_FIELDS)).unwrap();
-    }
-}

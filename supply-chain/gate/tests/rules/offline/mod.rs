@@ -1,6 +1,5 @@
 //! Verdicts that are saved with their proofs, and verified without the cluster.
 
-mod benchmark;
 mod forgeries;
 mod parts;
 mod support;

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::support::{Fixture, artifact};
 
-pub(super) const ADVISORY: &str = "MAL-1";
+const ADVISORY: &str = "MAL-1";
 
 pub(super) fn written(policy: &str) -> WrittenPolicy {
     WrittenPolicy::parse(policy).unwrap()
@@ -31,16 +31,6 @@ pub(super) fn rules(verdict: &ProvenVerdict) -> Vec<Rule> {
 #[track_caller]
 pub(super) fn assert_unproven(result: Result<ProvenVerdict, OfflineError>, words: &str) {
     assert!(matches!(&result, Err(OfflineError::Unproven(why)) if why.contains(words)), "{result:?}");
-}
-
-pub(super) fn advisory(id: &str, range: &str) -> Advisory {
-    Advisory {
-        id: id.to_owned(),
-        modified: Micros::new(1),
-        ranges: PackageRange::parse(range).unwrap().into_iter().collect(),
-        is_complete: true,
-        ..Advisory::default()
-    }
 }
 
 impl Fixture {
@@ -72,20 +62,24 @@ impl Fixture {
         self.cluster.builder().timeout(Duration::from_secs(600)).before_call(write).build().unwrap()
     }
 
-    /// Returns the length of the SBOM.
-    pub(super) async fn attach(&self, name: &str, serial: usize, components: Vec<Value>) -> usize {
+    pub(super) async fn attach(&self, name: &str, serial: usize, components: Vec<Value>) {
         let sbom =
             json!({"bomFormat": "CycloneDX", "serialNumber": serial, "components": components}).to_string();
         let path = self.directory.path().join("sbom.json");
-        fs::write(&path, &sbom).unwrap();
+        fs::write(&path, sbom).unwrap();
         let options = NotarizeOptions { sboms: vec![path], ..NotarizeOptions::default() };
         self.notary.notarize(&artifact(name), &options).await.unwrap();
-        sbom.len()
     }
 
     /// Imports [`ADVISORY`], which covers the usual component.
     pub(super) async fn import_advisory(&self) {
-        let feed = [advisory(ADVISORY, "pkg:npm/left@<2.0.0")];
+        let feed = [Advisory {
+            id: ADVISORY.to_owned(),
+            modified: Micros::new(1),
+            ranges: PackageRange::parse("pkg:npm/left@<2.0.0").unwrap().into_iter().collect(),
+            is_complete: true,
+            ..Advisory::default()
+        }];
         self.notary.import(&feed, ImportOptions::default()).await.unwrap();
     }
 

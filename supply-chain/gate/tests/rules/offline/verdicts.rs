@@ -14,7 +14,7 @@ use quorate_notary::{Artifacts, NotarizeOptions};
 use quorate_sigstore::Log;
 use serde_json::json;
 
-use super::parts::{FIRST_LINE, expand};
+use super::parts::{FIRST_LINE, KEY, Parts, expand};
 use super::support::{assert_unproven, rules, save, written};
 use crate::support::{COMPONENT, DEFAULTS, Fixture, artifact, decide, statement};
 
@@ -165,4 +165,19 @@ async fn a_damaged_file_or_another_one_is_named_as_such() {
             "{words}: {result:?}"
         );
     }
+}
+
+#[tokio::test]
+async fn a_flood_of_empty_fields_is_not_decoded_but_a_value_that_looks_like_one_is() {
+    let fixture = Fixture::new();
+    let flood = [0x0a, 0].repeat(500_000);
+    fixture.notarize("app").await;
+    let mut parts = Parts::of(&save(&fixture.client, DEFAULTS).await);
+    parts.all.iter_mut().find(|it| it.kind == KEY).unwrap().response.extend(&flood);
+    assert_unproven(fixture.verify(&parts.file(), DEFAULTS, "app").await, "larger than any");
+
+    fixture.client.ledger("default").commit(Transaction::new().put("key", flood.clone())).await.unwrap();
+    let transcript = Transcript::record(&fixture.client, &["default"]).await.unwrap();
+    let read = transcript.client().ledger("default").get("key", ReadOptions::new()).await.unwrap();
+    assert!(read.value.unwrap().value == flood);
 }
