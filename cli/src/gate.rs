@@ -116,54 +116,54 @@ impl Checks {
     }
 
     pub(crate) fn finish(&self, global: &Global, detailed_exit_codes: bool) -> Result<Exit, CliError> {
-        let exit = self.exit(detailed_exit_codes);
-        match global.output().result("gate", &self.summary, |_| self.text()) {
+        let exit = exit_of(&self.summary, detailed_exit_codes);
+        match global.output().result("gate", &self.summary, text_of) {
             // That error has exit code 0, and a closed pipe must not open the gate.
             Ok(_) | Err(CliError::ReaderGone) => Ok(exit),
             Err(error) => Err(error),
         }
     }
+}
 
-    /// A false response matters most, and a proven verdict more than the lack of one.
-    fn exit(&self, is_detailed: bool) -> Exit {
-        let has = |rule| self.summary.stopping().any(|it| it.rule == rule);
-        let is_verdict = |it: &&Refusal| !it.rule.is_failure() || it.rule == Rule::Unreadable;
-        match self.summary.stopping().filter(is_verdict).map(|it| it.outcome).max() {
-            _ if has(Rule::Unverified) || has(Rule::MaxAge) => Exit::Unverified,
-            // A refusal must never end with the code 0.
-            Some(Outcome::Passed) => exit(Outcome::Unknown, is_detailed),
-            Some(outcome) => exit(outcome, is_detailed),
-            None if has(Rule::Failed) => Exit::Error,
-            None if has(Rule::Unavailable) => Exit::Unavailable,
-            None => Exit::Done,
+/// A false response matters most, and a proven verdict more than the lack of one.
+pub(crate) fn exit_of(summary: &Summary, is_detailed: bool) -> Exit {
+    let has = |rule| summary.stopping().any(|it| it.rule == rule);
+    let is_verdict = |it: &&Refusal| !it.rule.is_failure() || it.rule == Rule::Unreadable;
+    match summary.stopping().filter(is_verdict).map(|it| it.outcome).max() {
+        _ if has(Rule::Unverified) || has(Rule::MaxAge) => Exit::Unverified,
+        // A refusal must never end with the code 0.
+        Some(Outcome::Passed) => exit(Outcome::Unknown, is_detailed),
+        Some(outcome) => exit(outcome, is_detailed),
+        None if has(Rule::Failed) => Exit::Error,
+        None if has(Rule::Unavailable) => Exit::Unavailable,
+        None => Exit::Done,
+    }
+}
+
+/// The refusals, and a line that counts the artifacts.
+pub(crate) fn text_of(summary: &Summary) -> String {
+    let mut text = String::new();
+    let rows = &summary.artifacts;
+    for row in rows {
+        for refusal in &row.refusals {
+            let word = match row.mode {
+                _ if refusal.stops(row.mode) => "refused",
+                Enforcement::BreakGlass => "break-glass",
+                Enforcement::Enforce | Enforcement::Report => "report only",
+            };
+            text.push_str(&format!("{word}: {refusal}\n"));
         }
     }
-
-    fn text(&self) -> String {
-        let mut text = String::new();
-        let rows = &self.summary.artifacts;
-        for row in rows {
-            for refusal in &row.refusals {
-                let word = match row.mode {
-                    _ if refusal.stops(row.mode) => "refused",
-                    Enforcement::BreakGlass => "break-glass",
-                    Enforcement::Enforce | Enforcement::Report => "report only",
-                };
-                text.push_str(&format!("{word}: {refusal}\n"));
-            }
-        }
-        let number = |is: fn(&Decided) -> bool| rows.iter().filter(|row| is(row)).count();
-        let notes = [
-            (number(|row| !row.allowed), "refused"),
-            (number(|row| row.allowed && !row.refusals.is_empty()), "allowed despite the policy"),
-            (number(|row| row.reused), "allowed by an earlier result, because the cluster is unreachable"),
-            (number(|row| row.refusals.is_empty() && !row.reused), "allowed"),
-        ];
-        let notes = notes.iter().filter(|(number, _)| *number > 0);
-        let notes: Vec<_> =
-            notes.map(|(number, note)| format!("{} {note}", text::thousands(*number))).collect();
-        format!("{text}Quorate checked {}: {}\n", text::count(rows.len(), "artifact"), notes.join(", "))
-    }
+    let number = |is: fn(&Decided) -> bool| rows.iter().filter(|row| is(row)).count();
+    let notes = [
+        (number(|row| !row.allowed), "refused"),
+        (number(|row| row.allowed && !row.refusals.is_empty()), "allowed despite the policy"),
+        (number(|row| row.reused), "allowed by an earlier result, because the cluster is unreachable"),
+        (number(|row| row.refusals.is_empty() && !row.reused), "allowed"),
+    ];
+    let notes = notes.iter().filter(|(number, _)| *number > 0);
+    let notes: Vec<_> = notes.map(|(number, note)| format!("{} {note}", text::thousands(*number))).collect();
+    format!("{text}Quorate checked {}: {}\n", text::count(rows.len(), "artifact"), notes.join(", "))
 }
 
 #[cfg(test)]

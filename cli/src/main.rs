@@ -38,6 +38,7 @@ mod membership;
 mod offline;
 mod output;
 mod process;
+mod saved_verdict;
 mod session;
 mod verbose;
 

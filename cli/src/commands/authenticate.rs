@@ -1,12 +1,14 @@
 //! `quorate authenticate`: whether artifacts may be used.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate_base::time::clock::Stopwatch;
 use quorate_client::Hash;
-use quorate_notary::{Authentication, Finding, Outcome, Refusal, Requirements, report};
+use quorate_client::files::{check_room, write_atomically};
+use quorate_gate::offline;
+use quorate_notary::{Authentication, Finding, Kind, Outcome, Refusal, Requirements, report};
 use quorate_sigstore::{Bundle, CheckedBundle};
 
 use super::notarize::LISTED;
@@ -16,7 +18,7 @@ use crate::gate::{BreakGlassArgs, Checks, exit, policy, with_session};
 use crate::output::notary::Timed;
 use crate::output::{Table, text, time};
 use crate::session::{Session, online};
-use crate::{attached, membership};
+use crate::{attached, membership, saved_verdict};
 
 /// The most refusals whose next step is printed. The JSON output has all of them.
 const NEXT_STEPS: usize = 5;
@@ -41,6 +43,7 @@ a gate policy. `quorate explain` shows the details.
   quorate authenticate release.tar.gz --gate gate.toml
   quorate authenticate release.tar.gz --bundle release.sigstore.json --bundle-signer release
   quorate authenticate dist/ --receipt-dir receipts/
+  quorate authenticate release.tar.gz --save-verdict release.verdict
   quorate authenticate docker://app:1.0 --components
   quorate authenticate sbom://app.cdx.json --allow unknown
   quorate authenticate git://.@HEAD && make")]
@@ -100,6 +103,15 @@ pub(crate) struct Args {
     /// Save a receipt for each recorded artifact in this directory, as SHA256.tlog-proof
     #[arg(long, value_name = "DIR")]
     receipt_dir: Option<PathBuf>,
+
+    /// Save the facts and their proofs in this file, which `quorate verify --verdict` checks offline (docs/offline-verdicts.md).
+    /// Requirements must be given with --gate
+    #[arg(
+        long,
+        value_name = "FILE",
+        conflicts_with_all = ["signer", "author", "signed_by", "bundle", "log", "components", "allow", "receipt_dir"]
+    )]
+    save_verdict: Option<PathBuf>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -110,6 +122,15 @@ enum Allow {
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
     let mut checks = Checks::new(&args.break_glass);
+    if let Some(path) = &args.save_verdict {
+        if checks.summary.break_glass.is_some() || global.single_ledger {
+            return Err(CliError::usage(
+                "--save-verdict cannot be combined with --break-glass (or QUORATE_BREAK_GLASS) or --single-ledger",
+                "omit those options",
+            ));
+        }
+        return save_verdict(global, args, path);
+    }
     let requirements = Requirements {
         signer: args.signer.clone(),
         author: args.author.clone(),
@@ -157,6 +178,30 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         show(session, &authentication, report, watch.elapsed())?;
         Ok(exit(authentication.outcome(), args.detailed_exit_codes))
     })
+}
+
+fn save_verdict(global: &Global, args: &Args, path: &Path) -> Result<Exit, CliError> {
+    let gate = saved_verdict::policy(global, args.gate.as_deref())?;
+    check_room(path)?;
+    let verdict = online(global, async |session| {
+        let artifacts = args.artifacts.hash(session.output).await?;
+        // Without a gate, such a component needs a record. The default policy of a gate would let it pass.
+        if args.gate.is_none() && artifacts.all().iter().any(|it| it.kind == Kind::Component) {
+            return Err(CliError::usage(
+                "a saved verdict on the components of an SBOM needs a gate policy",
+                "give --gate with a policy that sets unknown_components",
+            ));
+        }
+        let (file, verdict) = offline::save(&session.client, &gate, &session.ledger_name, &artifacts).await?;
+        write_atomically(path, &file)?;
+        membership::save_beside(session, path).await;
+        session.output.hint(&text::line(&format!(
+            "saved the verdict in {}; docs/offline-verdicts.md says what it discloses",
+            path.display()
+        )));
+        Ok(verdict)
+    })?;
+    saved_verdict::show(global, &verdict, args.detailed_exit_codes)
 }
 
 async fn verify_bundles(session: &Session, args: &Args) -> Result<Vec<CheckedBundle>, CliError> {
