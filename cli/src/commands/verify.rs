@@ -31,12 +31,14 @@ use crate::session::{Session, reading};
 mod status;
 mod verdict;
 
-/// Verify a receipt or an exported range offline
+/// Verify a receipt, a range, a saved verdict or a release's status
 #[derive(Debug, clap::Args)]
 #[command(override_usage = "quorate verify [OPTIONS] --receipt <FILE> [ARTIFACT]
-       quorate verify [OPTIONS] --range <FILE>")]
+       quorate verify [OPTIONS] --range <FILE>
+       quorate verify [OPTIONS] --verdict <FILE> <ARTIFACT>
+       quorate verify [OPTIONS] --status <URL> --trust <FILE> <ARTIFACT>")]
 #[command(after_help = "\
-Verification requires only a trust policy, not a cluster or a trust store. The cluster is contacted
+Verification requires only a trust policy, or the trust file of a status. The cluster is contacted
 only with --old-policy. If an artifact is given, the receipt must cover it. Exits with code 10 if
 verification fails, or 4 if the artifact's record is not trusted or its author could not approve.
 
@@ -50,11 +52,16 @@ For a range, every row must be genuine and none may be missing. A genuine export
 verifies too, so give the times and the --ledger that you asked for. The name of a ledger means its
 whole trail. An export that is limited to streams needs the same --stream here (see docs/ranges.md).
 
+A saved verdict also proves that nothing refused the artifact at its time (docs/offline-verdicts.md).
+A status says whether the publisher still vouches for a download (docs/release-status.md).
+
   quorate verify --receipt now.tlog-proof --policy default.policy
   quorate verify app.rpm --receipt app.tlog-proof --policy default.policy
   quorate verify --receipt absent.tlog-proof --key greeting
   quorate verify --receipt old.tlog-proof --old-policy old.policy
-  quorate verify --range march.csv --since 2026-03-01 --until 2026-03-31 --policy default.policy")]
+  quorate verify --range march.csv --since 2026-03-01 --until 2026-03-31 --policy default.policy
+  quorate verify shop.tgz --verdict shop.verdict --policy _system.policy --max-age 24h
+  quorate verify shop.tgz --status https://example.com/status/ --trust shop.trust")]
 pub(crate) struct Args {
     /// Artifact that the receipt must cover: a file, git://PATH@REV, or hash:HEX
     #[arg(value_name = "ARTIFACT")]
