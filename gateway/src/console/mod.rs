@@ -14,8 +14,8 @@
 //! | `POST impact` | what an advisory or a package affects, from the user's copy of the ledger; not on nodes or gateways |
 //! | `POST session` | signs in with the key or token in the body, or out without one; not on nodes or gateways |
 
-pub(crate) mod export;
-mod guard;
+mod export;
+pub(crate) mod guard;
 mod host;
 mod impact;
 mod node;
