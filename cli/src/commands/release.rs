@@ -26,6 +26,7 @@ A release is the artifacts that were notarized with --release PRODUCT@VERSION (d
   quorate notarize dist/ --release shop@2.4.1
   quorate release approve shop@2.4.1 dist/
   quorate release list
+  quorate release explain shop@2.4.1
   quorate release withdraw shop@2.4.1 --reason 'leaks the token'")]
 pub(crate) enum Command {
     /// List the releases, with the verdict on their artifacts
