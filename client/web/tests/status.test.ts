@@ -15,7 +15,7 @@ await startCluster()
 for (const version of ['1.0', '1.1']) write(`shop-${version}.tgz`, `shop ${version}`)
 write('altered.tgz', 'something else')
 sh(`for version in 1.0 1.1; do
-    quorate notarize shop-$version.tgz --release shop@$version; quorate release approve shop@$version
+    quorate notarize shop-$version.tgz --release shop@$version; quorate release approve shop@$version shop-$version.tgz
   done
   quorate release publish shop --to site; cp site/shop.status earlier.status
   quorate console --out site/index.html --trust site/shop.trust
