@@ -128,6 +128,7 @@ const RUN_ELSEWHERE: &[(&str, &str)] = &[
     ("docs/sigstore.md", "tests/scenarios/test_server.py"),
     ("docs/attestations.md", "tests/scenarios/test_server.py"),
     ("docs/http-api.md", "tests/scenarios/test_server.py"),
+    ("docs/releases.md", "tests/scenarios/test_releases.py"),
     ("docs/go.md", "client/go/manual_test.go"),
     ("docs/sql.md", "tests/tests/sql.rs"),
     ("docs/notarizing.md", "tests/tests/notarizing.rs"),
