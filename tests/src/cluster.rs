@@ -4,14 +4,14 @@
 //! and ends all of them when the cluster is dropped.
 
 use std::{
-    collections::{BTreeMap, hash_map::RandomState},
+    collections::{BTreeMap, VecDeque, hash_map::RandomState},
     fs,
     hash::{BuildHasher as _, Hasher as _},
-    net::{Ipv4Addr, SocketAddr, TcpListener},
+    net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket},
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Output, Stdio},
     sync::{
-        LazyLock,
+        LazyLock, Mutex,
         atomic::{AtomicU16, Ordering},
     },
     time::Duration,
@@ -398,7 +398,19 @@ pub fn free_ports<const N: usize>() -> [u16; N] {
         let ports = std::iter::repeat_with(|| NEXT.fetch_add(1, Ordering::Relaxed));
         let mut ports =
             ports.map(|next| FIRST_PORT + BASE.wrapping_add(next) % PORTS).take(usize::from(PORTS));
-        let is_free = |port: &u16| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
+        let is_free = |port: &u16| reserve(*port) && TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
         ports.find(is_free).expect("a free port on loopback")
     })
+}
+
+/// Holds the UDP port of the same number, so that other test programs skip the port even while its node is not running.
+fn reserve(port: u16) -> bool {
+    /// More than the running tests of one program use.
+    const HELD: usize = 256;
+    static SOCKETS: Mutex<VecDeque<UdpSocket>> = Mutex::new(VecDeque::new());
+    let Ok(socket) = UdpSocket::bind((Ipv4Addr::LOCALHOST, port)) else { return false };
+    let mut sockets = SOCKETS.lock().expect("no holder of the lock panics");
+    sockets.push_front(socket);
+    sockets.truncate(HELD);
+    true
 }

@@ -61,6 +61,8 @@ const REFUSING: &[(&str, &str)] = &[
     ("gate apt", "--repositories repositories.toml < apt.txt"), ("gate packages", "--repositories repositories.toml < packages.json"),
     ("advisory import", "osv.json"), ("advisory list", ""), ("advisory show", "MAL-1"), ("advisory withdraw", "MAL-1"),
     ("advisory exempt", "MAL-1 app --reason r --expires-in 1d"),
+    ("release list", ""), ("release explain", "app@1"), ("release approve", "app@1 app"), ("release withdraw", "app@1"),
+    ("release publish", "app --to site --signing-key status.key"),
     ("sigstore create", "--log default --url https://log.example --out log"), ("sigstore rotate-log", "--log default --out log"),
     ("sigstore allow", "--log default a --key a.pub"), ("sigstore rotate", "--log default a --key a.pub"),
     ("sigstore remove", "--log default a"), ("sigstore update-root", "--log default rows.jsonl"), ("sigstore signers", "--log default"),
