@@ -1,20 +1,19 @@
 /** Look around: ledgers, keys, a key's history, a transaction. */
 
-import { toBytes, toHex } from '../src/bytes.js'
+import { toBytes, toHex, toText } from '../src/bytes.js'
 import { caught } from '../src/error.js'
 import { address, type Context, go, link } from './context.js'
-import { type Child, code, facts, field, form, h, heading, muted, name, row, saveButton, submit, VERBATIM } from './dom.js'
+import { type Child, disclosure, facts, field, form, h, heading, muted, name, row, saveButton, submit, VERBATIM } from './dom.js'
+import { listing, PAGE_SIZE } from './listing.js'
 import {
   author,
   byLedgerName,
   count,
+  keyCode,
   keyLink,
-  keyText,
   later,
-  listing,
   number,
   operations,
-  PAGE_SIZE,
   pill,
   proofOf,
   signers,
@@ -63,7 +62,7 @@ export function browse(context: Context): Child {
         h('button', {}, 'Open'),
       ),
     ),
-    listing(ledger.scan(prefix, PAGE_SIZE), signal, {
+    listing(() => ledger.scan(prefix, PAGE_SIZE), signal, {
       label: 'Keys',
       columns: ['Key', 'Value', 'Revision', 'Transaction'],
       cells: ({ key, value, state, revision, index }) => [
@@ -81,8 +80,9 @@ export function browse(context: Context): Child {
 export function key({ ledger, params, signal }: Context): Child {
   const digits = params.get('hex')?.match(/[0-9a-f]{2}/gi)
   const key = digits ? Uint8Array.from(digits, (byte) => Number.parseInt(byte, 16)) : toBytes(params.get('key') ?? '')
-  const isPlain = !digits && /^\w[\w./:@-]*$/.test(keyText(key))
-  const isRecord = /^[0-9a-f]{64}$/.test(keyText(key))
+  const text = toText(key) ?? ''
+  const isPlain = !digits && /^\w[\w./:@-]*$/.test(text)
+  const isRecord = /^[0-9a-f]{64}$/.test(text)
   const present = ledger.get(key).then(({ entry: { value, state }, ...proof }) => [
     h(
       'section',
@@ -100,12 +100,12 @@ export function key({ ledger, params, signal }: Context): Child {
       isRecord &&
         muted(
           'One value does not decide the status of an artifact. ',
-          link(ledger.name, 'check', { sha256: keyText(key) }, 'Check its status now'),
+          link(ledger.name, 'check', { sha256: text }, 'Check its status now'),
         ),
-      proofOf(proof, 'key', isPlain ? `--key ${keyText(key)}` : `--key ${toHex(key)} --key-as hex`),
+      disclosure('Proof', () => proofOf(proof, 'key', isPlain ? `--key ${text}` : `--key ${toHex(key)} --key-as hex`)),
     ),
     h('h2', {}, 'History'),
-    listing(ledger.history(key, PAGE_SIZE), signal, {
+    listing(() => ledger.history(key, PAGE_SIZE), signal, {
       label: 'History',
       columns: ['Value', 'Revision', 'Written', 'Transaction'],
       cells: (write) => [
@@ -118,7 +118,7 @@ export function key({ ledger, params, signal }: Context): Child {
         `${last ? '' : 'The newest '}${count(shown, 'write')}, none left out: proven by ${signers(checkpoint)}.`,
     }),
   ])
-  return [heading(key.length > 0 ? code(keyText(key)) : 'Key', 'A key of the ledger ', name(ledger.name)), later(present)]
+  return [heading(key.length > 0 ? keyCode(key) : 'Key', 'A key of the ledger ', name(ledger.name)), later(present)]
 }
 
 export function transaction({ ledger, params }: Context): Child {
@@ -133,7 +133,7 @@ export function transaction({ ledger, params }: Context): Child {
       'section',
       { class: 'card' },
       facts(['Committed', time(transaction.time)], ['Author', author(transaction)], ['Proven by', signers(proof.checkpoint)]),
-      proofOf(proof, `transaction-${index}`),
+      disclosure('Proof', () => proofOf(proof, `transaction-${index}`)),
     ),
     h('h2', {}, count(transaction.operations.length, 'operation')),
     operations(ledger.name, transaction),

@@ -2,35 +2,31 @@
 
 import { QuorateError, sha256 } from '../src/index.js'
 import { parseHash, parseIdentity } from '../src/ledger.js'
-import { digestsOf } from '../src/verifier.js'
 import { address, type Context } from './context.js'
-import { commitDocuments, documents } from './documents.js'
-import { type Child, code, field, fill, form, h, heading, name, p, submit, VERBATIM } from './dom.js'
+import { commitDocuments } from './documents.js'
+import { type Child, code, disclosure, field, fill, form, h, heading, p, submit, VERBATIM } from './dom.js'
 import { dropZone } from './drop.js'
-import { card, failure, later } from './parts.js'
-import { type Checked, summarize } from './summary.js'
-import { matchCard, receiptCard, verdictCard } from './verdict.js'
-
-const RECEIPT = 'c2sp.org/tlog-proof@'
-const MAX_RECEIPT = 256 << 20
-/** Browsers number a download whose name is taken. */
-const MEMBERSHIP = /^quorate-[0-9a-f]{8}(?: ?\(\d+\))?\.membership$/
-/** One more than a membership file may have, so that the verifier says that it is too long. */
-const MEMBERSHIP_BYTES = (16 << 20) + 1
-const MAX_FILES = 100
-
-type Checking = Context & { isOneOfMany?: boolean; otherDigests?: string[]; membership?: Uint8Array[] }
+import { checkFiles, checkIdentity, RECEIPT } from './files.js'
+import { card, later } from './parts.js'
+import { receiptCard, refusedReceipt } from './receipts.js'
 
 export function check(context: Context): Child {
   const results = h('div', { class: 'stack', id: 'results', 'aria-live': 'polite' })
+  // On a phone, the result would otherwise begin at the bottom of the screen.
+  const reveal = new MutationObserver(() => {
+    if (results.querySelector('[aria-busy]')) return
+    reveal.disconnect()
+    results.querySelector('.verdict')?.scrollIntoView({ block: 'nearest' })
+  })
   let running = new AbortController()
   context.signal.addEventListener('abort', () => running.abort())
   const show = (params: Record<string, string>, work: (context: Context) => Promise<Child>) => {
     running.abort()
     running = new AbortController()
-    history.replaceState(null, '', address(context.ledger.name, 'check', params))
+    history.replaceState(history.state, '', address(context.ledger.name, 'check', params))
+    context.aging.renew()
     fill(results, later(work({ ...context, signal: running.signal })))
-    results.scrollIntoView({ block: 'nearest' })
+    reveal.observe(results, { childList: true, subtree: true })
   }
   const showText = (text: string) =>
     show(text.trim().startsWith('pkg:') ? { package: text.trim() } : { sha256: parseHash(text) ?? '' }, (context) =>
@@ -59,21 +55,19 @@ export function check(context: Context): Child {
   ]
 }
 
-async function checkHash(context: Checking, hash: string, subject: Child, caveat?: Child): Promise<HTMLElement> {
-  const { ledger, relay, isOneOfMany, otherDigests } = context
-  if (!relay)
-    throw new QuorateError('input', 'this page is not connected to a cluster: choose the file together with its receipt')
-  const verdict = await ledger.check(hash, { otherDigests })
-  const result = verdictCard(ledger.name, verdict, subject, caveat)
-  result.append(documents(context, verdict, !isOneOfMany))
-  return result
-}
+const checkHash = async (context: Context, hash: string, subject: Child, caveat?: Child) =>
+  (await checkIdentity(context, hash, subject, { caveat })).card
 
 async function checkText(context: Context, pasted: string): Promise<Child> {
   const text = pasted.trim()
   const identity = parseIdentity(text)
   if (identity) return checkHash(context, identity, identity.startsWith('hash:') ? 'this hash' : 'this package')
-  if (text.startsWith(RECEIPT)) return receiptCard(await context.client.verifyReceipt(`${text}\n`), !!context.relay)
+  if (text.startsWith(RECEIPT) || /^— \S+ \S+$/m.test(text)) {
+    return context.client.verifyReceipt(`${text}\n`).then(
+      (receipt) => receiptCard(receipt, 'The pasted receipt', !!context.relay),
+      (error) => refusedReceipt(error, 'The pasted receipt').cards,
+    )
+  }
   if (/^tree [0-9a-f]{40,64}\n/.test(text)) return checkCommit(context, pasted.trimStart())
   const id = /^(?:commit )?([0-9a-f]{40})$/i.exec(text)?.[1]
   if (id) return findCommit(context, id)
@@ -106,75 +100,6 @@ async function findCommit(context: Context, commit: string): Promise<Child> {
     'plain',
     'No record found',
     p('A search cannot prove that there is none. For a proof, ', better),
-    commitDocuments(context, commit),
+    disclosure('Details', () => commitDocuments(context, commit)),
   )
-}
-
-async function isReceipt(file: File): Promise<boolean> {
-  const beginning = await file
-    .slice(0, 128)
-    .text()
-    .catch(() => {
-      throw new QuorateError('input', `cannot read ${file.name}: if it is a directory, check it with \`quorate authenticate\``)
-    })
-  // Also after a byte order mark, and in UTF-16.
-  return file.size <= MAX_RECEIPT && beginning.replace(/[^!-~]/g, '').startsWith(RECEIPT)
-}
-
-async function checkFiles(context: Context, files: File[]): Promise<Child> {
-  if (files.length > MAX_FILES)
-    throw new QuorateError('input', `at most ${MAX_FILES} files at once: \`quorate authenticate\` checks more`)
-  const receipts: Uint8Array[] = []
-  const others: File[] = []
-  for (const file of files) {
-    if (await isReceipt(file)) receipts.push(new Uint8Array(await file.arrayBuffer()))
-    else others.push(file)
-  }
-  const isMembership = (file: File) => receipts.length > 0 && MEMBERSHIP.test(file.name)
-  const read = async (file: File) => new Uint8Array(await file.slice(0, MEMBERSHIP_BYTES).arrayBuffer())
-  const membership = await Promise.all(others.filter(isMembership).map(read))
-  const artifacts = others.filter((file) => !isMembership(file))
-  if (artifacts.length === 0) {
-    return receipts.map((file) =>
-      later(
-        context.client.verifyReceipt(file, undefined, { membership }).then((receipt) => receiptCard(receipt, !!context.relay)),
-      ),
-    )
-  }
-  const progress = h('progress', { value: '0', 'aria-label': 'Hashed' })
-  const current = h('span', {})
-  const checking = { ...context, isOneOfMany: artifacts.length > 1, membership }
-  // Nothing is shown until all are checked: a first green card would be taken for the result.
-  const checkAll = async () => {
-    const checked: Checked[] = []
-    for (const file of artifacts) {
-      fill(current, name(file.name), artifacts.length > 1 && ` (${checked.length + 1} of ${artifacts.length})`)
-      const cards = await checkFile(checking, file, receipts, progress).catch((error) => [failure(error)])
-      context.signal.throwIfAborted()
-      checked.push({ file: file.name, cards })
-    }
-    return summarize(checked, !context.relay)
-  }
-  return later(checkAll(), ['Checking ', current, ' ', progress])
-}
-
-async function checkFile(
-  context: Checking,
-  file: File,
-  receipts: Uint8Array[],
-  progress: HTMLProgressElement,
-): Promise<HTMLElement[]> {
-  const [hash, ...otherDigests] = await digestsOf(file, (done) => {
-    context.signal.throwIfAborted()
-    progress.value = done
-  })
-  // Not the name alone: anybody can give one trusted file the name of another.
-  const subject = ['the contents of ', name(file.name)]
-  const checkNow = () => checkHash({ ...context, otherDigests }, hash, subject)
-  if (receipts.length === 0) return [await checkNow()]
-  const { membership } = context
-  const verified = await Promise.all(receipts.map((receipt) => context.client.verifyReceipt(receipt, hash, { membership })))
-  // What holds now comes first. It is asked of the reader's ledger, whichever the receipt names.
-  const now = context.relay ? [await checkNow().catch(failure)] : []
-  return [...now, matchCard(verified, hash, name(file.name))]
 }

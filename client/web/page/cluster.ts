@@ -6,6 +6,8 @@ import { button, type Child, facts, fill, h, heading, muted, name, p, row, saveB
 import { capital, card, count, failure, hostOf, list, number, pill, replicaName, sentence, type Tone, time } from './parts.js'
 
 const EVERY_MS = 2000
+/** A little more than a comparison takes if a replica is silent. */
+const CURRENT_MS = 6000
 
 const STANDINGS: Record<ReplicaView['standing'], [Tone, string]> = {
   agrees: ['good', 'same root'],
@@ -16,10 +18,11 @@ const STANDINGS: Record<ReplicaView['standing'], [Tone, string]> = {
 }
 
 const CONVICTED: [Tone, string] = ['bad', 'convicted']
+const ALONE: [Tone, string] = ['warn', 'without a majority']
 
 type Sample = Comparison & { at: number }
 
-export function cluster({ client, ledger, signal }: Context): Child {
+export function cluster({ client, ledger, aging, signal }: Context): Child {
   const summary = h('div', { role: 'status', 'aria-busy': 'true' }, muted('Asking every replica…'))
   const details = h('div', { class: 'stack' })
   const updated = h('span', { class: 'summary' })
@@ -53,11 +56,14 @@ export function cluster({ client, ledger, signal }: Context): Child {
     // A screen reader speaks at every change.
     if (said.textContent !== summary.textContent) fill(summary, said).removeAttribute('aria-busy')
     fill(updated, 'Updated ', time(new Date()))
+    aging.renew(CURRENT_MS)
   }
   void (async () => {
     while (!signal.aborted) {
-      if (!isPaused && !document.hidden) await refresh()
-      await new Promise((done) => setTimeout(done, EVERY_MS))
+      const interval = new Promise((done) => setTimeout(done, EVERY_MS))
+      const isWatched = summary.isConnected || summary.hasAttribute('aria-busy')
+      if (isWatched && !isPaused && !document.hidden) await refresh()
+      await interval
     }
   })()
   return [
@@ -68,11 +74,24 @@ export function cluster({ client, ledger, signal }: Context): Child {
   ]
 }
 
-function verdict({ replicas, agreeing, policy }: Comparison): HTMLElement {
+const responding = ({ replicas, policy }: Comparison) =>
+  policy.nodes.filter((node) => replicas.some((view) => view.node === node && view.status)).length
+
+const hasMajority = (comparison: Comparison) => responding(comparison) > comparison.policy.nodes.length / 2
+
+function verdict(comparison: Comparison): HTMLElement {
+  const { replicas, agreeing, policy } = comparison
   const different = replicas.filter((view) => view.standing === 'different').map(replicaName)
   if (different.length > 0)
     return card('bad', 'The replicas disagree', p(`${list(different)} did not show the root that the others signed.`))
   const all = policy.nodes.length
+  if (!hasMajority(comparison)) {
+    return card(
+      'bad',
+      `No majority: ${responding(comparison)} of ${count(all, 'replica')} can be reached`,
+      p('Reads and writes fail until a majority is back. Start the silent nodes, or check this page’s connection to them.'),
+    )
+  }
   if (agreeing === 0)
     return card('warn', 'No agreement can be shown', p('No replica shows a root that it has signed with a majority.'))
   const title = agreeing < all ? `${agreeing} of ${all} replicas agree` : all > 1 ? `All ${all} replicas agree` : 'One replica'
@@ -91,7 +110,10 @@ function stripes(root: string): HTMLElement {
 
 function replica(view: ReplicaView, ledger: string, now: Sample, before?: Sample): HTMLElement {
   const { status, checkpoint, error, conviction } = view
-  const [tone, standing] = conviction && view.standing !== 'different' ? CONVICTED : STANDINGS[view.standing]
+  const isAlone = !!status && !hasMajority(now)
+  const special = conviction ? CONVICTED : isAlone && ALONE
+  const [tone, standing] = (view.standing !== 'different' && special) || STANDINGS[view.standing]
+  const role = status?.role === 'leader' && (isAlone ? 'Former leader' : h('strong', {}, 'Leader'))
   const sizeAt = (one?: ReplicaView) => one?.status?.ledgers.find((other) => other.name === ledger)?.size
   const [size, earlier] = [sizeAt(view), sizeAt(before?.replicas.find((other) => other.endpoint === view.endpoint))]
   const rate =
@@ -116,7 +138,7 @@ function replica(view: ReplicaView, ledger: string, now: Sample, before?: Sample
       ),
     status &&
       facts(
-        ['Role', [status.role === 'leader' ? h('strong', {}, 'Leader') : capital(status.role), `, term ${status.term}`]],
+        ['Role', [role || capital(status.role), `, term ${status.term}`]],
         ['Size', size !== undefined && number(size)],
         ['Lag', count(Math.max(0, committed - status.applied), 'block')],
         ['Rate', typeof rate === 'number' ? `${number(rate)} entries/s` : '…'],

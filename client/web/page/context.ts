@@ -2,6 +2,7 @@
 
 import type { Client, Ledger } from '../src/index.js'
 import type { Relay } from '../src/relay.js'
+import type { Aging } from './age.js'
 import { type Child, h } from './dom.js'
 
 /** From whoever serves the page (`gateway/src/console`). */
@@ -39,7 +40,8 @@ export interface App {
 export interface Context extends App {
   ledger: Ledger
   params: URLSearchParams
-  /** Aborted when the reader goes to another view. */
+  aging: Aging
+  /** Aborted when the reader can no longer return to this view. */
   signal: AbortSignal
 }
 
@@ -58,8 +60,14 @@ export const link = (ledger: string, view: string, params: Params, label: Child)
 /** Asks again if the address is the same. */
 export function go(ledger: string, view: string, params: Params): void {
   const next = address(ledger, view, params)
-  if (next === location.hash) dispatchEvent(new HashChangeEvent('hashchange'))
+  if (next === location.hash) askAgain()
   else location.hash = next
+}
+
+/** Shows the view of this address with new results. */
+export function askAgain(): void {
+  history.replaceState(null, '')
+  dispatchEvent(new HashChangeEvent('hashchange'))
 }
 
 /** `undefined` where the browser forbids it. */

@@ -1,10 +1,11 @@
-/** The SBOMs, attestations and Sigstore entries under a verdict. They load after it, and no failure here changes it. */
+/** The SBOMs, attestations and Sigstore entries under a verdict. They load on request, and no failure here changes it. */
 
 import { toText } from '../src/bytes.js'
 import { type Entry, type Page, QuorateError, recordOf, type Verdict } from '../src/index.js'
 import type { Context } from './context.js'
 import { button, type Child, code, fill, h, muted, name, row, save, saveButton } from './dom.js'
-import { count, keyLink, later, listing, PAGE_SIZE, pill, reason, signers, transactionLink } from './parts.js'
+import { listing, PAGE_SIZE } from './listing.js'
+import { count, keyLink, later, pill, reason, signers, transactionLink } from './parts.js'
 import {
   digestOf,
   FORMATS,
@@ -22,36 +23,28 @@ const LOG = 'sigstore'
 /** How much of a value a row shows. It links to the whole value. */
 const SHOWN = { signers: 8, characters: 200 }
 
-/** @param open If false, nothing is read until the reader opens it, so checking many files costs no further requests. */
-export function documents(context: Context, verdict: Verdict, open: boolean): HTMLElement {
-  return disclosure(open, () => [
+export const documents = (context: Context, verdict: Verdict) =>
+  withCaveat(
     section('Attestations', attestations(context, verdict.sha256)),
     later(namedByRecord(context, verdict), '', problem('Record not read')),
     section('Sigstore log', logEntries(context, verdict.sha256)),
-  ])
-}
+  )
 
 /** For a commit of which only the ID is known. */
 export const commitDocuments = (context: Context, id: string) =>
-  disclosure(true, () => section('Attestations', attestations(context, id.toLowerCase())))
+  withCaveat(section('Attestations', attestations(context, id.toLowerCase())))
 
-function disclosure(open: boolean, sections: () => Child): HTMLElement {
-  const body = h('div', { class: 'stack' })
-  const load = () => {
-    if (body.hasChildNodes()) return
-    fill(
-      body,
-      sections(),
-      muted(
-        'Retracted attestations are listed too, but do not count. Keys are shown as their writer recorded them, and this page does not verify their signatures. For a signer’s current status, run ',
-        code('quorate inspect'),
-        ' on the artifact.',
-      ),
-    )
-  }
-  if (open) load()
-  return h('details', { class: 'proof documents', open, toggle: load }, h('summary', {}, 'Documents and Sigstore entries'), body)
-}
+const withCaveat = (...sections: Child[]) =>
+  h(
+    'div',
+    { class: 'stack documents' },
+    sections,
+    muted(
+      'Retracted attestations are listed too, but do not count. Keys are shown as their writer recorded them, and this page does not verify their signatures. For a signer’s current status, run ',
+      code('quorate inspect'),
+      ' on the artifact.',
+    ),
+  )
 
 const section = (title: string, ...body: Child[]) => h('div', {}, h('h3', {}, title), body)
 
@@ -111,7 +104,7 @@ function sboms({ ledger, signal }: Context, verdict: Verdict, entry: Entry): Chi
 
 function attestations({ ledger, signal }: Context, subject: string): HTMLElement {
   const prefix = `attestation/${subject}/`
-  return listing(ledger.scan(prefix, PAGE_SIZE), signal, {
+  return listing(() => ledger.scan(prefix, PAGE_SIZE), signal, {
     label: 'Attestations',
     columns: ['Predicate type', 'Keys, as recorded', 'Transaction', 'Document'],
     cells: (entry) => {
@@ -135,7 +128,7 @@ function attestations({ ledger, signal }: Context, subject: string): HTMLElement
 function logEntries({ client, signal }: Context, digest: string): HTMLElement {
   const log = client.ledger(LOG)
   const prefix = `sigstore/digest/${digest}/`
-  return listing(log.scan(prefix, PAGE_SIZE), signal, {
+  return listing(() => log.scan(prefix, PAGE_SIZE), signal, {
     label: 'Sigstore entries',
     columns: ['Entry', 'Keys, as recorded', 'Transaction', 'Document'],
     cells: (entry) => {

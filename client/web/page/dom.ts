@@ -39,6 +39,13 @@ export const row = (...children: Child[]) => h('div', { class: 'row' }, children
 export const field = (label: string, control: HTMLElement) => h('label', { class: 'field' }, h('span', {}, label), control)
 export const heading = (title: Child, ...about: Child[]) => h('hgroup', {}, h('h1', { tabindex: '-1' }, title), muted(about))
 
+/** What most readers do not need. It is made when it is first opened, so it costs no request until then. */
+export function disclosure(label: string, body: () => Child): HTMLElement {
+  const place = h('div', { class: 'stack' })
+  const toggle = () => place.hasChildNodes() || fill(place, body())
+  return h('details', { class: 'proof', toggle }, h('summary', {}, label), place)
+}
+
 /** For hashes, keys and secrets, which no spelling service is to see or correct. */
 export const VERBATIM = { autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false' }
 
@@ -84,7 +91,7 @@ export function table(label: string, columns: string[], rows: Child[][] = []) {
     )
   }
   rows.forEach(add)
-  return { element, add }
+  return { element, add, clear: () => body.replaceChildren() }
 }
 
 export function save(file: string, content: string | Uint8Array | Blob): void {

@@ -21,7 +21,7 @@ export function dropZone(take: (files: File[]) => void, signal?: AbortSignal): H
     addEventListener(
       type,
       (event) => {
-        if (!event.dataTransfer?.types.includes('Files')) return
+        if (!zone.isConnected || !event.dataTransfer?.types.includes('Files')) return
         event.preventDefault()
         zone.classList.toggle('over', type === 'dragover')
         if (type === 'drop') take([...event.dataTransfer.files])

@@ -12,8 +12,8 @@ import { abbreviate, checkLink, covered, effect, impactLink } from './causes.js'
 import type { Context } from './context.js'
 import { type Child, code, fill, h, heading, muted, name, p } from './dom.js'
 import { ranges, subjectForm } from './incidents.js'
-import { card, count, later, listing, number, pill, reason } from './parts.js'
-import { headline } from './verdict.js'
+import { listing } from './listing.js'
+import { capital, card, count, later, number, pill, reason, TONES } from './parts.js'
 
 /** The parts of `Impact` in `records/sql` that the page uses. Not verified. */
 interface Report {
@@ -34,7 +34,7 @@ interface Affected {
 type Reported = { advisory: string | null; index: string | null }
 
 /** As in `gateway/src/console/impact.rs`. */
-type Reply = { impact: Report; size: number } | { copied: number; size: number }
+type Reply = { impact: Report; size: number } | { copied: number; size: number } | { unknown_advisory: string }
 
 const CHECKS_AT_ONCE = 5
 /** How many findings of one artifact, and how many unreadable documents, are shown. */
@@ -82,6 +82,7 @@ function affected(context: Context, relay: Relay, subject: string): HTMLElement 
       context.signal.throwIfAborted()
       const reply: Reply = JSON.parse(toText(await relay.fetch('impact', request)) ?? '')
       if ('impact' in reply) return report(context, reply.impact, reply.size)
+      if ('unknown_advisory' in reply) return muted('Nothing was searched for, because the ledger has no such advisory.')
       if (reply.copied < reply.size)
         fill(waiting, `Copying the ledger: ${number(reply.copied)} of ${number(reply.size)} entries…`)
     }
@@ -89,9 +90,15 @@ function affected(context: Context, relay: Relay, subject: string): HTMLElement 
   return later(search(), waiting)
 }
 
+/** The report also lists what merely contains the subject. Without findings, a document of the artifact is unreadable. */
+const isAffected = ({ findings }: Affected) => findings.length === 0 || findings.some(({ causes }) => causes.length > 0)
+
 function report({ ledger, signal }: Context, impact: Report, size: number): Child {
   const { artifacts, unreadable, searched, without_sbom, awaits_acceptance } = impact
-  const stopped = artifacts.filter((one) => one.stopped).length
+  const affected = artifacts.filter(isAffected)
+  const stopped = affected.filter((one) => one.stopped).length
+  const others = artifacts.length - affected.length
+  const none = others > 0 ? 'No artifact is affected' : 'No artifact found'
   const unknown = Number(without_sbom)
   const problems = unreadable
     .slice(0, SHOWN)
@@ -99,7 +106,8 @@ function report({ ledger, signal }: Context, impact: Report, size: number): Chil
   return [
     card(
       stopped > 0 ? 'bad' : unreadable.length > 0 || awaits_acceptance ? 'warn' : 'plain',
-      artifacts.length > 0 ? `${count(artifacts.length, 'artifact')} affected, ${number(stopped)} stopped` : 'No artifact found',
+      affected.length > 0 ? `${count(affected.length, 'artifact')} affected, ${number(stopped)} stopped` : none,
+      others > 0 && p(`In ${count(others, 'artifact')}, it is a version that no untrust or advisory covers.`),
       p(
         code('quorate console'),
         ` searched ${count(Number(searched), 'SBOM')} in its verified copy of the ledger, at size ${number(size)}.`,
@@ -115,7 +123,7 @@ function report({ ledger, signal }: Context, impact: Report, size: number): Chil
       ),
     ),
     artifacts.length > 0 &&
-      listing(checked(ledger, artifacts), signal, {
+      listing(() => checked(ledger, [...affected, ...artifacts.filter((one) => !isAffected(one))]), signal, {
         label: 'Affected artifacts',
         columns: ['Artifact', 'Path', 'Verified now'],
         cells: ({ artifact, result }) => [
@@ -164,7 +172,7 @@ function confirm(ledger: string, verdict: Verdict, { findings }: Affected): Chil
     cause.advisory === advisory && (advisory !== null || `${cause.index}` === index)
   const proven = verdict.causes.filter((cause) => reported.some((one) => isSame(cause, one)))
   const isConfirmed = reported.every((one) => proven.some((cause) => isSame(cause, one)))
-  const [tone, title] = headline(verdict)
+  const [tone, title] = [TONES[verdict.status], capital(verdict.status)]
   const describe = (cause: Cause) => [
     covered(cause),
     cause.advisory !== null && [', ', impactLink(ledger, cause.advisory)],

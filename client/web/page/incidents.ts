@@ -3,13 +3,19 @@
 import type { RangePage, RangeQuery } from '../src/index.js'
 import { abbreviate, impactLink, statedReason } from './causes.js'
 import { type Context, go, link } from './context.js'
-import { type Child, code, field, form, h, heading, muted, submit, VERBATIM } from './dom.js'
-import { count, listing, PAGE_SIZE, pill, signers, TONES, transactionLink } from './parts.js'
+import { type Child, code, field, form, h, heading, muted, name, p, submit, VERBATIM } from './dom.js'
+import { listing, PAGE_SIZE } from './listing.js'
+import { card, count, pill, signers, TONES, transactionLink } from './parts.js'
+
+const UNSORTED = ' The list is too long to sort as a whole, so newer entries may follow.'
 
 export function incidents(context: Context): Child {
   const { ledger, config } = context
   return [
-    heading('Untrusts and advisories', 'Open one to see what it affects. Your browser verifies both lists.'),
+    heading(
+      'Untrusts and advisories',
+      'Open one to see what it affects. The newest come first, and your browser verifies both lists.',
+    ),
     subjectForm(context, ''),
     config.source === 'user' && muted(link(ledger.name, 'impact', {}, 'List every affected artifact')),
     h('h2', {}, 'Artifacts and single versions'),
@@ -27,7 +33,7 @@ export const subjectForm = ({ ledger }: Context, value: string) =>
   )
 
 function withdrawals({ ledger, signal }: Context): HTMLElement {
-  return listing(ledger.withdrawals(), signal, {
+  return listing(() => ledger.withdrawals(), signal, {
     label: 'Untrusts',
     columns: ['Artifact', 'Recorded as', 'Reason', 'Transaction'],
     cells: ({ identity, name, status, reason, index }) => [
@@ -36,8 +42,8 @@ function withdrawals({ ledger, signal }: Context): HTMLElement {
       statedReason(reason),
       transactionLink(ledger.name, index),
     ],
-    summary: (shown, { last, checkpoint }) => [
-      `${count(shown, 'record')}${last ? '' : ' so far'}: proven by ${signers(checkpoint)}. `,
+    summary: (shown, { last, isSorted, checkpoint }) => [
+      `${count(shown, 'record')}${last ? '' : ' so far'}: proven by ${signers(checkpoint)}.${isSorted ? '' : UNSORTED} `,
       last && ['Those of earlier releases are listed only after ', code('quorate notary migrate'), '.'],
     ],
   })
@@ -56,7 +62,7 @@ async function* rowsOf(pages: AsyncIterable<RangePage>) {
 
 export function ranges({ ledger, signal, params }: Context, query: RangeQuery): HTMLElement {
   const searchAll = link(ledger.name, 'impact', { ...Object.fromEntries(params), exhaustive: 'true' }, 'Search all packages')
-  return listing(rowsOf(ledger.ranges(query)), signal, {
+  return listing(() => rowsOf(ledger.ranges(query)), signal, {
     label: 'Version ranges',
     columns: ['Advisory', 'Versions', 'Status', 'Transaction'],
     cells: (row) => {
@@ -67,20 +73,32 @@ export function ranges({ ledger, signal, params }: Context, query: RangeQuery): 
       }
       const lifted = row.liftedAt !== null && [pill('plain', 'lifted'), ' ', transactionLink(ledger.name, row.liftedAt)]
       const advisory = [impactLink(ledger.name, row.advisory), statedReason(row.reason)]
-      return [advisory, code(abbreviate(row.range)), lifted || pill(TONES[row.status], row.status), written]
+      const status = row.excludes ? pill('plain', 'outside the range') : pill(TONES[row.status], row.status)
+      return [advisory, code(abbreviate(row.range)), lifted || status, written]
     },
-    summary: (shown, { last, searched, checkpoint }) => {
+    summary: (shown, { last, searched, isExhaustive, isSorted, checkpoint }) => {
       const [found, proven] = [count(shown, 'range'), `proven by ${signers(checkpoint)}.`]
-      if (!last) return `${found} so far, from ${count(searched, 'package name')}: ${proven}`
-      // Otherwise a bare package name would look like a package that has no advisory.
-      const hint = shown === 0 &&
-        query.advisory && ['This was read as an advisory id: write a package as ', code('pkg:TYPE/NAME'), '. ']
-      if (!query.advisory || query.exhaustive) return [hint, `${found}, and there are no others: ${proven}`]
+      const order = isSorted || query.advisory ? '' : UNSORTED
+      if (!last) return `${found} so far, from ${count(searched, 'package name')}: ${proven}${order}`
+      if (shown === 0 && query.advisory) return noSuchAdvisory(query.advisory, proven)
+      if (isExhaustive) return `${found}, and there are no others: ${proven}`
       return [
-        hint,
-        `${found} in the advisory’s index: ${proven} The index lacks ranges that were added without the right to lift. `,
+        `${found} in the advisory’s index: ${proven} The index lacks aliases, and ranges that were added without the right to lift. `,
         searchAll,
       ]
     },
   })
 }
+
+/** Neither a mistyped ID nor a bare package name may look like something that affects nothing. */
+const noSuchAdvisory = (id: string, proven: string) =>
+  card(
+    'warn',
+    'This ledger has no such advisory',
+    p(
+      'No range has the ID or alias ',
+      name(abbreviate(id)),
+      `: ${proven} That does not mean that your artifacts are unaffected.`,
+    ),
+    p('Check the ID, or import the advisory. To find a package, write it as ', code('pkg:TYPE/NAME'), '.'),
+  )

@@ -10,6 +10,7 @@ import { cluster } from './cluster.js'
 import {
   type App,
   address,
+  askAgain,
   type Config,
   type Context,
   go,
@@ -28,6 +29,7 @@ import { byLedgerName, capital, card, hostOf, replicaName, sentence } from './pa
 import { search } from './search.js'
 import { startStatus } from './status.js'
 import { source, trust } from './trust.js'
+import { visit } from './visits.js'
 
 const VIEWS = new Map<string, (context: Context) => Child>(
   Object.entries({ check, incidents, impact, browse, key, transaction, search, cluster, trust }),
@@ -35,13 +37,17 @@ const VIEWS = new Map<string, (context: Context) => Child>(
 /** The section of each view that has none of its own. */
 const SECTIONS: Record<string, string> = { impact: 'incidents', key: 'browse', transaction: 'browse' }
 const SECRET = 'quorate secret'
+/** The view of a link that was opened before the browser had the secret. */
+const TARGET = 'quorate target'
+const LEDGERS_MS = 5000
 
 /** Takes the secret of `quorate console` out of the address, so that links can be passed on. */
 function takeSecret(): string | undefined {
   const given = /^#secret=(\w+)/.exec(location.hash)?.[1]
   if (given) {
     storage?.setItem(SECRET, given)
-    history.replaceState(null, '', location.pathname)
+    history.replaceState(null, '', location.pathname + (storage?.getItem(TARGET) ?? ''))
+    storage?.removeItem(TARGET)
   }
   return given ?? storage?.getItem(SECRET) ?? undefined
 }
@@ -113,26 +119,31 @@ function ledgerChoice(app: App): () => void {
   })
   const update = () => {
     const { ledger } = route(app)
+    const all = [...new Set([...names, ledger])].sort(byLedgerName)
+    // New options would close the menu under the reader's hand.
+    if (all.join() === Array.from(select.options, ({ value }) => value).join() && select.value === ledger) return
     fill(
       select,
-      [...new Set([...names, ledger])].sort(byLedgerName).map((name) => h('option', { selected: name === ledger }, name)),
+      all.map((name) => h('option', { selected: name === ledger }, name)),
     )
   }
-  if (app.relay) fill(byId('ledger'), h('label', { for: 'ledgers' }, 'Ledger'), select)
-  app.client.ledgers().then((all) => {
-    names = all.map((one) => one.name)
+  const refresh = async () => {
+    const all = document.hidden ? null : await app.client.ledgers().catch(() => null)
+    names = all?.map((one) => one.name) ?? names
     update()
-  }, update)
+    setTimeout(refresh, LEDGERS_MS)
+  }
+  if (app.relay) {
+    fill(byId('ledger'), h('label', { for: 'ledgers' }, 'Ledger'), select)
+    void refresh()
+  }
   return update
 }
 
 function start(app: App): void {
   const updateChoice = ledgerChoice(app)
   const singleLedgers = new Set<string>()
-  let shown = new AbortController()
   const show = () => {
-    shown.abort()
-    shown = new AbortController()
     const { view, section, ledger, params } = route(app)
     const sections = app.relay ? ['check', 'incidents', 'browse', 'search', 'cluster', 'trust'] : ['check', 'trust']
     document.title = `${capital(view)} · Quorate`
@@ -147,7 +158,9 @@ function start(app: App): void {
       byId('view'),
       singleLedger &&
         h('p', { class: 'muted' }, 'This is only the first ledger of a trail. It lacks everything that came later.'),
-      VIEWS.get(view)?.({ ...app, ledger: app.client.ledger(ledger, { singleLedger }), params, signal: shown.signal }),
+      visit((aging, signal) =>
+        VIEWS.get(view)?.({ ...app, ledger: app.client.ledger(ledger, { singleLedger }), params, aging, signal }),
+      ),
     )
     updateChoice()
   }
@@ -155,7 +168,7 @@ function start(app: App): void {
   performance.mark('ready')
   addEventListener(SINGLE_LEDGER, () => {
     singleLedgers.add(route(app).ledger)
-    show()
+    askAgain()
   })
   addEventListener('hashchange', () => {
     if (location.hash.startsWith('#secret=')) return
@@ -168,4 +181,7 @@ function start(app: App): void {
 
 // The address of a new `quorate console` on the same port differs only after the `#`, which loads nothing.
 addEventListener('hashchange', () => location.hash.startsWith('#secret=') && location.reload())
-open().catch((error: Error) => fill(byId('view'), heading('The page cannot start'), sentence(error.message)))
+open().catch((error: QuorateError) => {
+  if (error.kind === 'denied' && location.hash.startsWith('#/')) storage?.setItem(TARGET, location.hash)
+  fill(byId('view'), heading('The page cannot start'), sentence(error.message))
+})

@@ -13,6 +13,7 @@ import {
 } from '../src/index.js'
 import { link, SINGLE_LEDGER } from './context.js'
 import { button, type Child, code, facts, fill, h, muted, name, p, row, saveButton, table } from './dom.js'
+import { exact } from './exact.js'
 
 export type Tone = 'good' | 'bad' | 'warn' | 'plain' | 'unexamined'
 
@@ -28,7 +29,6 @@ export const TONES: Record<Status, Tone> = {
 /** What one record says is never green: only a check decides whether the artifact is trusted. */
 export const recordTone = (status: Status): Tone => (status === 'trusted' ? 'unexamined' : TONES[status])
 
-export const PAGE_SIZE = 50
 /** How much of a value is shown: in a table, and on its own. */
 const SHOWN = { cell: 120, block: 64 << 10 }
 
@@ -49,7 +49,7 @@ export function time(date: Date | null): Child {
 }
 
 export function card(tone: Tone, title: Child, ...body: Child[]): HTMLElement {
-  return h('section', { class: `card verdict ${tone}` }, h('h2', {}, title), body)
+  return h('section', { class: `card verdict ${tone}` }, h('h2', {}, h('span', {}, title)), body)
 }
 
 const FAILURES: Record<ErrorKind, [Tone, title: string, advice?: string]> = {
@@ -62,6 +62,10 @@ const FAILURES: Record<ErrorKind, [Tone, title: string, advice?: string]> = {
   input: ['warn', 'This cannot be used'],
   unavailable: ['plain', 'No response', 'Nothing is proven either way. Try again in a moment.'],
 }
+
+export const lead = (...children: Child[]) => h('p', { class: 'lead' }, children)
+/** What the reader should do. */
+export const advice = (...children: Child[]) => h('p', { class: 'advice' }, children)
 
 const UNKNOWN_SIGNERS: (typeof FAILURES)[ErrorKind] = [
   'warn',
@@ -77,11 +81,15 @@ export function reason(error: unknown): HTMLElement {
   return error instanceof QuorateError ? sentence(error.message.replace(/; give an API key.*/s, '')) : p(String(error))
 }
 
-export function failure(error: unknown): HTMLElement {
-  if (!(error instanceof QuorateError)) return card('plain', 'This did not work', reason(error))
-  const [tone, title, advice] = error.unknownSigners.length > 0 ? UNKNOWN_SIGNERS : FAILURES[error.kind]
+export const failure = (error: unknown) => notChecked(error, null)
+
+/** @param file What was to be checked, if it has a name. */
+export function notChecked(error: unknown, file: Child): HTMLElement {
+  const named = file && lead(file, ' could not be checked.')
+  if (!(error instanceof QuorateError)) return card('plain', 'This did not work', named, reason(error))
+  const [tone, title, next] = error.unknownSigners.length > 0 ? UNKNOWN_SIGNERS : FAILURES[error.kind]
   const showFirst = error.kind === 'rotated' && button('Show the first ledger', () => dispatchEvent(new Event(SINGLE_LEDGER)))
-  return card(tone, title, reason(error), advice && muted(advice), showFirst)
+  return card(tone, title, named, reason(error), next && muted(next), showFirst)
 }
 
 /** A place that shows the result of some work when it is there, or why there is none. */
@@ -118,13 +126,11 @@ export function proofOf(
   { checkpoint, receipt, policy, membership, anchor }: Proof & { anchor?: Checkpoint | null },
   stem: string,
   about = '',
-): HTMLElement {
+): Child {
   const [file, policyFile] = [`${stem}.tlog-proof`, `${checkpoint.origin.split('/').at(-1)}.policy`]
   const command = `quorate verify ${about && `${about} `}--receipt ${file} --policy ${policyFile}`
   const signatures = (anchor ?? checkpoint).cosigners.map((cosigner) => h('div', {}, `${cosigner.name}, `, time(cosigner.time)))
-  return h(
-    'div',
-    { class: 'proof' },
+  return [
     receipt && [
       row(
         saveButton('Save the proof', file, receipt),
@@ -142,47 +148,35 @@ export function proofOf(
         command.split(/( )/).map((word) => (word === ' ' ? word : h('span', {}, word))),
       ),
     ],
-    h(
-      'details',
-      {},
-      h('summary', {}, 'Checkpoint and signatures'),
-      facts(
-        ['Ledger', checkpoint.origin],
-        ['Size', number(checkpoint.size)],
-        ['Root', code(checkpoint.root)],
-        [anchor ? 'Extended by a checkpoint of' : 'Signed by', signatures],
-      ),
+    facts(
+      ['Ledger', checkpoint.origin],
+      ['Size', number(checkpoint.size)],
+      ['Root', code(checkpoint.root)],
+      [anchor ? 'Extended by a checkpoint of' : 'Signed by', signatures],
     ),
-  )
+  ]
 }
 
-export const keyText = (key: Uint8Array) => toText(key) ?? `0x${toHex(key)}`
+export const keyCode = (key: Uint8Array) => h('code', { class: 'key' }, exact(key))
 
 export function keyLink(ledger: string, key: Uint8Array, label?: Child): HTMLElement {
   const text = toText(key)
   label ??=
-    text && /^[0-9a-f]{64}$/.test(text)
-      ? h('code', { title: text }, `${text.slice(0, 16)}…${text.slice(-8)}`)
-      : code(keyText(key))
+    text && /^[0-9a-f]{64}$/.test(text) ? h('code', { title: text }, `${text.slice(0, 16)}…${text.slice(-8)}`) : keyCode(key)
   return link(ledger, 'key', text === null ? { hex: toHex(key) } : { key: text }, label)
 }
 
 export const transactionLink = (ledger: string, index: number | null) =>
   index !== null && link(ledger, 'transaction', { index: `${index}` }, `#${index}`)
 
-function shortened(value: Uint8Array, most: number): string {
-  const text = toText(value)?.replaceAll('\r\n', '\n') ?? `0x${toHex(value.subarray(0, most))}`
-  return text.length > most ? `${text.slice(0, most)}…` : text
-}
-
 /** @param otherwise Why there is no value. */
 export function valueCell(key: Uint8Array, value: Uint8Array | null, otherwise: string): Child {
   const record = recordOf({ key, value })
   if (record) return [pill(recordTone(record.status), `record says ${record.status}`), ' ', name(record.name)]
-  return value?.length ? code(shortened(value, SHOWN.cell)) : pill('plain', value ? 'empty' : otherwise)
+  return value?.length ? code(exact(value, SHOWN.cell)) : pill('plain', value ? 'empty' : otherwise)
 }
 
-export const valueBlock = (value: Uint8Array) => value.length > 0 && h('pre', {}, shortened(value, SHOWN.block))
+export const valueBlock = (value: Uint8Array) => value.length > 0 && h('pre', {}, exact(value, SHOWN.block))
 
 export function operations(ledger: string, transaction: Transaction): HTMLElement {
   const without = { put: 'not shown', delete: 'deleted', erase: 'erased' }
@@ -192,49 +186,4 @@ export function operations(ledger: string, transaction: Transaction): HTMLElemen
     number(revision),
   ])
   return table('Operations', ['Key', 'Value', 'Revision'], rows).element
-}
-
-interface Listing<P extends { items: unknown[] }> {
-  label: string
-  columns: string[]
-  cells(item: P['items'][number]): Child[]
-  /** What is proven so far. */
-  summary(shown: number, page: P): Child
-  /** Replaces the card that reports a failure. */
-  failed?(error: unknown): Child
-}
-
-/** A table that grows by a page at a time. */
-export function listing<P extends { items: unknown[]; last: boolean }>(
-  pages: AsyncIterator<P, void>,
-  signal: AbortSignal,
-  how: Listing<P>,
-) {
-  const rows = table(how.label, how.columns)
-  const summary = h('div', { role: 'status', class: 'summary', tabindex: '-1' }, 'Verifying…')
-  const more = button('Show more', () => void load())
-  const place = h('div', { class: 'stack' }, rows.element, row(summary, more))
-  let shown = 0
-  async function load() {
-    const hadFocus = document.activeElement === more
-    more.hidden = true
-    place.setAttribute('aria-busy', 'true')
-    let last = false
-    try {
-      for (const wanted = shown + PAGE_SIZE; shown < wanted && !last && !signal.aborted;) {
-        const page = (await pages.next()).value as P
-        for (const item of page.items) rows.add(how.cells(item))
-        shown += page.items.length
-        last = page.last
-        fill(summary, how.summary(shown, page))
-      }
-      more.hidden = last
-    } catch (error) {
-      fill(summary, (how.failed ?? failure)(error))
-    }
-    place.removeAttribute('aria-busy')
-    if (hadFocus) (more.hidden ? summary : more).focus({ preventScroll: true })
-  }
-  void load()
-  return place
 }

@@ -19,7 +19,8 @@ function describe(ledger: string, { rule, reason, next, advisory, component, pat
       ['Rule', code(rule)],
       ['Advisory', advisory && impactLink(ledger, advisory)],
       ['Path', path && abbreviate(path, SHOWN.path)],
-      ['Next', sentence(next)],
+      // The step for an unknown artifact is meant for its builder.
+      ['Next', rule !== 'unknown' && sentence(next)],
     ),
   ]
 }

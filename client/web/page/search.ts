@@ -2,7 +2,8 @@
 
 import { type Context, go, link } from './context.js'
 import { type Child, field, form, h, heading, name, submit, VERBATIM } from './dom.js'
-import { count, listing, pill, TONES, time } from './parts.js'
+import { listing } from './listing.js'
+import { count, pill, TONES, time } from './parts.js'
 
 const DAY_MS = 86_400_000
 
@@ -24,7 +25,7 @@ export function search({ ledger, params, signal }: Context): Child {
       field('To (UTC)', input('to', 'date')),
       submit('Search'),
     ),
-    listing(ledger.search(query), signal, {
+    listing(() => ledger.search(query), signal, {
       label: 'Records',
       columns: ['Name', 'Status now', 'Recorded as', 'Author', 'Time'],
       cells: ({ record, status, transaction }) => [

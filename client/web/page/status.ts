@@ -2,6 +2,7 @@
 
 import { QuorateError, sha256 } from '../src/index.js'
 import { Verifier } from '../src/verifier.js'
+import { Aging } from './age.js'
 import { type StatusConfig, storage } from './context.js'
 import { byId, type Child, fill, h, heading, muted, name, p } from './dom.js'
 import { dropZone } from './drop.js'
@@ -27,13 +28,15 @@ const WORST_FIRST: Answer['status'][] = ['withdrawn', 'unknown', 'published']
 
 export function startStatus(config: StatusConfig): void {
   const results = h('div', { class: 'stack', id: 'results', 'aria-live': 'polite' })
+  const aging = new Aging()
+  const check = (files: File[]) => checkFiles(config, files).finally(() => aging.renew())
   document.title = `Check a download of ${config.product}`
   fill(byId('source'), `This page came from ${location.host || 'a file'}, so the results depend on trusting its source.`)
   fill(
     byId('view'),
     heading(['Check a download of ', name(config.product)], 'See whether its publisher still vouches for it.'),
-    dropZone((files) => fill(results, later(checkFiles(config, files), 'Checking…', notChecked))),
-    results,
+    dropZone((files) => fill(results, later(check(files), 'Checking…', notChecked))),
+    aging.fill(results),
   )
 }
 

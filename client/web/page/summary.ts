@@ -1,34 +1,62 @@
 /** The result for several files: a summary, then the cards of each file, worst first. */
 
-import { type Child, name, table } from './dom.js'
-import { card, pill, type Tone } from './parts.js'
+import { type Child, h, name, table } from './dom.js'
+import { card, type Tone } from './parts.js'
 
 /** A file, and the cards that say what is known about it. */
 export interface Checked {
   file: string
+  outcome: Outcome
+  /** The first one states the outcome. */
   cards: HTMLElement[]
 }
 
-/** A plain card reports a check that did not complete. An unexamined one is a receipt, which counts only on its own. */
-const WORST_FIRST: Tone[] = ['bad', 'warn', 'plain', 'good', 'unexamined']
+/** Worst first. The tone is that of a summary whose worst outcome it is. */
+const OUTCOMES = {
+  refused: 'bad',
+  'invalid receipt': 'bad',
+  unchecked: 'plain',
+  'unchecked receipt': 'plain',
+  exempt: 'warn',
+  trusted: 'good',
+  'trusted by receipt': 'unexamined',
+  'genuine receipt': 'plain',
+} satisfies Record<string, Tone>
 
-const rankOf = (card: HTMLElement) => WORST_FIRST.findIndex((tone) => card.classList.contains(tone))
+export type Outcome = keyof typeof OUTCOMES
 
-/** @param byReceipts No cluster was asked, so the result is only what the receipts say. */
-export function summarize(checked: Checked[], byReceipts: boolean): Child {
-  const files = checked
-    .map(({ file, cards }) => {
-      const worst = cards.reduce((one, other) => (rankOf(other) < rankOf(one) ? other : one))
-      return { file, cards, rank: rankOf(worst), result: worst.querySelector('h2')?.textContent ?? '' }
-    })
-    .sort((one, other) => one.rank - other.rank)
-  const cards = files.map(({ cards }) => cards)
-  if (files.length < 2) return cards
-  const toneOf = (rank = 0) => WORST_FIRST[rank] ?? 'bad'
-  const failed = files.filter(({ rank }) => rank < WORST_FIRST.indexOf('good')).length
-  const title = failed
-    ? `${failed} of ${files.length} files ${failed === 1 ? 'is' : 'are'} not trusted`
-    : `All ${files.length} files are trusted${byReceipts ? ', by their receipts' : ''}`
-  const rows = files.map(({ file, rank, result }) => [name(file), pill(toneOf(rank), result)])
-  return [card(toneOf(files[0]?.rank), title, table('Summary', ['File', 'Result'], rows).element), cards]
+const rankOf = ({ outcome }: Checked) => Object.keys(OUTCOMES).indexOf(outcome)
+
+export function summarize(checked: Checked[]): Child {
+  const sorted = [...checked].sort((one, other) => rankOf(one) - rankOf(other))
+  const cards = sorted.map(({ cards }) => cards)
+  const [worst, second] = sorted
+  if (!worst || !second) return cards
+  const rows = sorted.map(({ file, cards: [first] }) => [
+    name(file),
+    h('span', { class: `pill wraps ${first?.classList[2]}` }, first?.querySelector('h2')?.textContent),
+  ])
+  return [card(OUTCOMES[worst.outcome], title(sorted), table('Summary', ['File', 'Result'], rows).element), cards]
+}
+
+function title(checked: Checked[]): string {
+  const count = (...outcomes: Outcome[]) => checked.filter(({ outcome }) => outcomes.includes(outcome)).length
+  const receipts = count('invalid receipt', 'unchecked receipt', 'genuine receipt')
+  const files = checked.length - receipts
+  const some = (outcome: Outcome, [one, many]: [string, string], total = '') =>
+    count(outcome) > 0 && `${count(outcome)} ${total}${count(outcome) === 1 ? one : many}`
+  const ofFiles = `of ${files} ${files === 1 ? 'file' : 'files'} `
+  const ofReceipts = files === 0 ? `of ${receipts} receipts ` : ''
+  const [receipt, many] = files === 0 ? ['', ''] : ['receipt ', 'receipts ']
+  const trusted =
+    files > 0 && count('refused', 'unchecked') === 0 && (files === 1 ? '1 file is trusted' : `All ${files} files are trusted`)
+  const clauses = [
+    some('refused', ['is not trusted', 'are not trusted'], ofFiles),
+    some('unchecked', ['could not be checked', 'could not be checked'], ofFiles),
+    trusted && `${trusted}${count('trusted by receipt') > 0 ? ', by receipt' : ''}`,
+    some('exempt', ['passes only by an exception', 'pass only by an exception']),
+    some('invalid receipt', [`${receipt}does not verify`, `${many}do not verify`], ofReceipts),
+    some('unchecked receipt', [`${receipt}could not be checked`, `${many}could not be checked`], ofReceipts),
+  ]
+  return clauses.filter(Boolean).join('; ') || `All ${receipts} receipts are genuine`
 }

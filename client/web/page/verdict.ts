@@ -1,32 +1,31 @@
-/** Says what is proven about an artifact, or by a receipt. */
+/** Says what is proven about an artifact: the verdict, why, and what to do. Everything else is behind one disclosure. */
 
 import { toText } from '../src/bytes.js'
 import { RANGES } from '../src/incidents.js'
-import { type ArtifactRecord, type Receipt, recordOf, type Verdict } from '../src/index.js'
+import type { ArtifactRecord, Cause, Verdict } from '../src/index.js'
 import { abbreviate, advisoryTable } from './causes.js'
-import { link } from './context.js'
-import { type Child, code, facts, h, muted, name, p, table } from './dom.js'
+import { type Child, code, disclosure, facts, h, muted, name, p } from './dom.js'
 import {
+  advice,
   author,
   capital,
   card,
   count,
   keyLink,
-  operations,
+  lead,
   proofOf,
-  recordTone,
   signers,
   TONES,
   type Tone,
   time,
   transactionLink,
-  valueCell,
 } from './parts.js'
 import { refusalList } from './refusals.js'
 
-const lead = (...children: Child[]) => h('p', { class: 'lead' }, children)
+/** How much of what a writer chose is shown outside the details. */
+const SHOWN = { headline: 80, refusal: 300 }
 
-function recordFacts(record: ArtifactRecord | null): [string, Child][] {
+export function recordFacts(record: ArtifactRecord | null): [string, Child][] {
   if (!record) return []
   const size = typeof record.size === 'number' ? count(record.size, 'byte') : record.size
   const metadata = Object.entries(record.metadata).map(([key, value]) =>
@@ -90,19 +89,66 @@ function statement({ status, reason, withdrawnAs, record, entry, transaction }: 
   return [who, did, ' in ', place, ' on ', time(transaction.time), ', and that still stands']
 }
 
-export const headline = ({ status }: Verdict): [Tone, title: string] => [TONES[status], capital(status)]
+/** The cause whose exception ends first, if the artifact passes only because of exceptions. */
+export const exceptionOf = ({ status, causes }: Verdict): Cause | undefined =>
+  status === 'trusted'
+    ? causes.filter(({ exception }) => exception).sort((a, b) => Number(a.exception?.expires) - Number(b.exception?.expires))[0]
+    : undefined
 
-export function verdictCard(ledger: string, verdict: Verdict, subject: Child, caveat?: Child): HTMLElement {
+const brief = (text: string) => name(abbreviate(text, SHOWN.headline))
+
+function headline(verdict: Verdict): [Tone, title: Child] {
+  const { status, causes } = verdict
+  const exempt = exceptionOf(verdict)
+  if (exempt?.exception)
+    return ['warn', ['Trusted by an exception to ', brief(exempt.advisory ?? ''), ' until ', time(exempt.exception.expires)]]
+  const { component, advisory, reason } = causes.find((cause) => cause.status === status && !cause.exception) ?? {}
+  const why = [reason && brief(reason), advisory && brief(advisory), component && ['in ', brief(component)]].filter(Boolean)
+  return [TONES[status], [capital(status), why.map((part, at) => [at ? ', ' : ': ', part])]]
+}
+
+function nextStep(verdict: Verdict): Child {
+  const [first] = verdict.gate.refusals
+  const exception = exceptionOf(verdict)?.exception
+  if (exception)
+    return advice(
+      'An advisory applies to it. Replace it before the exception ends. Reason for the exception: ',
+      brief(exception.reason),
+    )
+  if (!first) return null
+  if (first.rule === 'restore') return advice('Do not use it yet. The ledger’s administrator must first accept a restore.')
+  // A file that was tampered with is unknown too, so the reader is never told to record it.
+  if (verdict.status === 'unknown') return advice('Do not use it. Download it again, or ask its publisher.')
+  return advice('Do not use it. Use another version, or ask its publisher.')
+}
+
+export function verdictCard(
+  ledger: string,
+  verdict: Verdict,
+  subject: Child,
+  caveat: Child,
+  documents: () => Child,
+): HTMLElement {
+  const [first] = verdict.gate.refusals
+  return card(
+    ...headline(verdict),
+    lead(
+      (isIndirect(verdict) ? indirectStatement : isByRange(verdict) ? rangeStatement : statement)(verdict, subject, ledger),
+      `: proven by the signatures of ${signers(verdict.checkpoint)}.`,
+    ),
+    first && isIndirect(verdict) && p(`${capital(abbreviate(first.reason, SHOWN.refusal))}.`),
+    caveat && muted(caveat),
+    nextStep(verdict),
+    disclosure('Details and proof', () => [details(ledger, verdict), documents()]),
+  )
+}
+
+function details(ledger: string, verdict: Verdict): Child {
   const { sha256, record, entry, transaction, checkpoint } = verdict
   const byRange = isByRange(verdict)
   const isIgnored = !byRange && transaction && transaction.index !== entry.index
   const key = toText(entry.key)
-  return card(
-    ...headline(verdict),
-    lead(
-      (isIndirect(verdict) ? indirectStatement : byRange ? rangeStatement : statement)(verdict, subject, ledger),
-      `: proven by the signatures of ${signers(checkpoint)}.`,
-    ),
+  return [
     refusalList(ledger, verdict),
     isIgnored &&
       muted(
@@ -110,7 +156,6 @@ export function verdictCard(ledger: string, verdict: Verdict, subject: Child, ca
         transactionLink(ledger, entry.index),
         ', does not count: it was retracted, its author may not approve artifacts, or it is not a deliberate lift.',
       ),
-    caveat && muted(caveat),
     advisoryTable(ledger, verdict.causes),
     facts(
       ['SHA-256', code(sha256)],
@@ -122,73 +167,5 @@ export function verdictCard(ledger: string, verdict: Verdict, subject: Child, ca
     isIndirect(verdict) && muted('The proof below covers only the artifact’s own record, and not the reason for this status.'),
     byRange && muted('The proof below covers only what was written to the key of the range, not that the range is in force.'),
     proofOf(verdict, sha256.slice(0, 12), record ? `hash:${key}` : `--key ${key}`),
-  )
-}
-
-const THEN = 'A receipt proves what was true then: trust may have been withdrawn since.'
-
-const shownIn = (receipt: Receipt) => receipt.transaction?.operations ?? receipt.entries
-
-export function receiptCard(receipt: Receipt, canAsk: boolean): HTMLElement {
-  const { ledger, transaction, entries, checkpoint } = receipt
-  const records = shownIn(receipt).flatMap((shown) => recordOf(shown) ?? [])
-  const [only] = records.length === 1 && canAsk ? records : []
-  const what = transaction
-    ? [`Transaction ${transaction.index} was committed to the ledger `, name(ledger), ' on ', time(transaction.time)]
-    : ['This is a part of what the ledger ', name(ledger), ' held on ', time(checkpoint.time)]
-  const rows = entries.map(({ key, value, state }) => [keyLink(ledger, key), valueCell(key, value, state)])
-  // Not green: that it is genuine says nothing about any file.
-  return card(
-    'plain',
-    'Genuine receipt',
-    lead(what, `: proven by the signatures of ${signers(receipt.anchor ?? checkpoint)}.`),
-    transaction
-      ? [facts(['Author', author(transaction)]), operations(ledger, transaction)]
-      : table('Keys', ['Key', 'Value'], rows).element,
-    muted(
-      THEN,
-      ' Drop a file together with its receipt to see whether they belong together. ',
-      only && link(ledger, 'check', { sha256: only.sha256 }, 'Check its status now'),
-    ),
-    proofOf(receipt, 'receipt'),
-  )
-}
-
-/** What the newest of these receipts that is about a file says of it. They were verified with its hash as the key. */
-export function matchCard(receipts: Receipt[], sha256: string, subject: Child): HTMLElement {
-  const about = (receipt: Receipt) =>
-    shownIn(receipt).find((one) => toText(one.key) === sha256 && ('state' in one || one.value || one.kind === 'delete'))
-  const place = (receipt: Receipt) => receipt.transaction?.index ?? receipt.checkpoint.size - 1
-  const [receipt] = receipts.filter(about).sort((a, b) => place(b) - place(a))
-  const shown = receipt && about(receipt)
-  if (!shown) {
-    return card(
-      'bad',
-      'Not the file of this receipt',
-      p('No receipt here is about ', subject, '. It was changed, or the receipt is another file’s.'),
-      facts(['SHA-256', code(sha256)]),
-    )
-  }
-  const { ledger, transaction, checkpoint } = receipt
-  const record = recordOf(shown)
-  // A value that the receipt shows is always assessed, so the key is otherwise absent or deleted.
-  const { status, reason } = receipt.recorded ?? { status: 'unknown', reason: '' }
-  return card(
-    recordTone(status),
-    `${capital(status)}, by its receipt`,
-    lead(
-      'On ',
-      time(transaction?.time ?? checkpoint.time),
-      ', ',
-      subject,
-      status === 'unknown' ? ' had no record that counts' : ` had a record that is ${status}`,
-      ' in the ledger ',
-      name(ledger),
-      reason && ` (${reason})`,
-      `: proven by the signatures of ${signers(receipt.anchor ?? checkpoint)}.`,
-    ),
-    muted(THEN, ' It shows the record only, and says nothing about the artifact’s components.'),
-    facts(['SHA-256', code(sha256)], ...recordFacts(record), ['Author', transaction && author(transaction)]),
-    proofOf(receipt, sha256.slice(0, 12), record ? `hash:${sha256}` : `--key ${sha256}`),
-  )
+  ]
 }

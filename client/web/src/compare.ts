@@ -32,14 +32,14 @@ export interface Comparison {
 }
 
 /** A silent replica holds the picture up for so long. */
-const TIMEOUT_MS = 5000
+const TIMEOUT_MS = 4000
 /** Replicas sign in batches: a checkpoint that a majority has signed gets the other signatures a moment later. */
 const SIGNING_MS = 250
 
 export async function compare(session: Session, ledger: string): Promise<Comparison> {
-  await session.follow(TIMEOUT_MS)
+  await session.follow(TIMEOUT_MS, TIMEOUT_MS)
   const { relay, current: policy, epochs } = session
-  const replicas = (await relay.replicas()).map(
+  const replicas = (await relay.replicas(TIMEOUT_MS)).map(
     (replica): ReplicaView => ({ ...replica, standing: 'silent', status: null, checkpoint: null, error: null, conviction: null }),
   )
   const ask = <T>(view: ReplicaView, question: Question) =>

@@ -134,13 +134,13 @@ export class Ledger {
     yield* new Search(this.source, query).run(checkpoint.size)
   }
 
-  /** The version ranges of advisories, including those that are lifted, in no particular order. */
+  /** The version ranges of advisories, including those that are lifted, newest first. */
   ranges(query: RangeQuery = {}): AsyncGenerator<RangePage, void> {
     return listRanges(this.source, query)
   }
 
-  /** The artifacts and package versions that are untrusted or unsupported by their own record, in no particular order. */
-  withdrawals(): AsyncGenerator<Page<Withdrawal>, void> {
+  /** The artifacts and package versions that are untrusted or unsupported by their own record, newest first. */
+  withdrawals(): AsyncGenerator<Page<Withdrawal> & Pick<RangePage, 'isSorted'>, void> {
     return listWithdrawals(this.source)
   }
 

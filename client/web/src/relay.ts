@@ -47,9 +47,9 @@ export class Relay {
     throw new QuorateError(KIND_OF_STATUS[response.status] ?? 'unavailable', said)
   }
 
-  replicas(): Promise<Replica[]> {
+  replicas(timeout?: number): Promise<Replica[]> {
     if (!this.listed || performance.now() - this.listed.at > REPLICAS_MS) {
-      const replicas = this.fetch('relay').then((bytes) => this.parseReplicas(bytes))
+      const replicas = this.fetch('relay', undefined, timeout).then((bytes) => this.parseReplicas(bytes))
       replicas.catch(() => {
         this.listed = undefined
       })
@@ -79,12 +79,12 @@ export class Relay {
   }
 
   /** Tries one replica after the other. Refusals carry no proof, so they do not end it either. */
-  async any<T>(attempt: (call: Call) => Promise<T>): Promise<T> {
+  async any<T>(attempt: (call: Call) => Promise<T>, timeout?: number): Promise<T> {
     const rank = (replica: Replica) => Number(replica.endpoint !== this.preferred)
     const errors: QuorateError[] = []
-    for (const replica of [...(await this.replicas())].sort((a, b) => rank(a) - rank(b))) {
+    for (const replica of [...(await this.replicas(timeout))].sort((a, b) => rank(a) - rank(b))) {
       try {
-        const result = await attempt(this.to(replica))
+        const result = await attempt(this.to(replica, timeout))
         this.preferred = replica.endpoint
         return result
       } catch (error) {

@@ -82,9 +82,9 @@ export class Session {
   }
 
   /** Follows changes of the nodes and convictions. If nobody answers, the policy stays, and the read that comes next says what is wrong. */
-  async follow(maxAge = EPOCHS_MS): Promise<void> {
+  async follow(maxAge = EPOCHS_MS, timeout?: number): Promise<void> {
     if (!this.followed || performance.now() - this.followed.at >= maxAge) {
-      const done = Promise.resolve(this.connection?.any((call) => this.followAt(call)).catch(caught))
+      const done = Promise.resolve(this.connection?.any((call) => this.followAt(call), timeout).catch(caught))
       this.followed = { done, at: performance.now() }
     }
     if (performance.now() - this.polledAt >= Math.max(maxAge, PROBE_MS)) {

@@ -156,6 +156,8 @@ export interface AdvisoryRange {
   index: number
   /** The transaction that lifted it; `null` if it is in force. */
   liftedAt: number | null
+  /** Whether the query names a version that is certainly outside the range. */
+  excludes: boolean
 }
 
 export interface RangePage extends Page<AdvisoryRange> {
@@ -163,6 +165,10 @@ export interface RangePage extends Page<AdvisoryRange> {
   skipped: { slot: string; index: number }[]
   /** How many keys the search has covered so far. A key holds the ranges of one package name. */
   searched: number
+  /** False if only an advisory's index was read. */
+  isExhaustive: boolean
+  /** Whether the pages list the newest first. Beyond 10,000 keys, only each part of that size is in order. */
+  isSorted: boolean
 }
 
 /** An artifact or a package version whose own record withdraws it. Its texts quote the ledger. */

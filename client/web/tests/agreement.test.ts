@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
 import { type CheckOptions, Client, type Ledger, useWasm } from '../src/index.js'
-import { choose, follow, inspect, says, stopAfterTests, text, visit } from './browser.js'
+import { choose, follow, inspect, says, saysInDetail, statusOf, stopAfterTests, visit } from './browser.js'
 import { read, sh, startCluster, startConsole, stop, withKey, write } from './machine.js'
 
 const hash = (contents: string) => createHash('sha256').update(contents).digest('hex')
@@ -114,14 +114,14 @@ test('the console agrees, and shows the advisory, the path and the next step of 
   visit(url, async (page) => {
     for (const name of FILES) {
       await choose(page, name)
-      assert.equal((await text(page, '#results h2')).toLowerCase(), EXPECTED[name], name)
+      assert.equal(await statusOf(page), EXPECTED[name], name)
     }
     await choose(page, 'app')
     const path = 'SBOM from ci > library > SBOM from vendor > pkg:npm/evil@1.0.0'
-    await says(page, new RegExp(`backdoor.*Advisory\\s+ACME-1\\s+Path\\s+${path}\\s+Next\\s+Use a build without it`, 's'))
+    await saysInDetail(page, new RegExp(`backdoor.*Advisory\\s+ACME-1\\s+Path\\s+${path}\\s+Next\\s+Use a build without it`, 's'))
     await inspect(page, 'nested')
     await follow(page, 'Check the component')
-    await says(page, /^Untrusted\s+operator recorded the advisory ACME-1/, '#results')
+    await says(page, /^Untrusted: .*\s+operator recorded the advisory ACME-1/, '#results')
     await choose(page, 'forged', 'forged.tlog-proof')
     await says(page, /^Unknown.*may not approve.*Unknown, by its receipt.*no role that may approve/s, '#results')
   }))
@@ -210,7 +210,7 @@ test('nothing passes between a restore and its acceptance', async () => {
   assert.deepEqual([await agreed(ledger, 'clean'), await agreed(ledger, 'app')], ['unknown', 'untrusted'])
   await visit(restored.url, async (page) => {
     await choose(page, 'clean')
-    await says(page, /^Unknown.*The cluster was restored.*quorate backup accept/s, '#results')
+    await saysInDetail(page, /^Unknown.*The cluster was restored.*quorate backup accept/s, '#results')
   })
   sh('quorate backup accept --reason reconciled')
   assert.equal(await agreed(ledger, 'clean'), 'trusted')

@@ -13,7 +13,7 @@ const browser = await chromium.launch({ executablePath: process.env.CHROMIUM, ar
 export const stopAfterTests = () => after(() => Promise.all([browser.close(), stop()]))
 
 const DESK = { width: 1200, height: 800 }
-const PHONE = { width: 360, height: 740 }
+export const PHONE = { width: 360, height: 740 }
 
 /** @param relay Another origin that the page may connect to. */
 export async function visit(url: string, use: (page: Page) => Promise<unknown>, relay = url): Promise<void> {
@@ -73,6 +73,35 @@ export async function paste(page: Page, pasted: string): Promise<void> {
   await press(page, 'Check')
 }
 
+/** Opens the disclosure of every result, once nothing is being verified. */
+export async function expand(page: Page): Promise<void> {
+  await text(page)
+  for (const details of await page.locator('details.proof').all()) {
+    if ((await details.getAttribute('open')) === null) await details.locator('summary').click()
+    await details.locator('.stack > *').first().waitFor()
+  }
+}
+
+/** Like `says`, for results with their details. */
+export async function saysInDetail(page: Page, words: RegExp, part = '#results'): Promise<void> {
+  await expand(page)
+  await says(page, words, part)
+}
+
+/** The status in the headline of the only result. */
+export const statusOf = async (page: Page) => /^\w+/.exec(await text(page, '#results h2'))?.[0].toLowerCase()
+
+/** The colour of each element as the reader sees it, by the name of its tone. */
+export function tones(page: Page, selector: string): Promise<string[]> {
+  return page.locator(selector).evaluateAll((all) =>
+    all.map((element) => {
+      const style = getComputedStyle(element)
+      const isTone = (tone: string) => style.getPropertyValue(`--${tone}`) === style.getPropertyValue('--tone')
+      return ['good', 'bad', 'warn'].find(isTone) ?? 'grey'
+    }),
+  )
+}
+
 export async function save(page: Page, button: string): Promise<void> {
   const [download] = await Promise.all([page.waitForEvent('download'), press(page, button)])
   await download.saveAs(path(download.suggestedFilename()))
@@ -80,6 +109,7 @@ export async function save(page: Page, button: string): Promise<void> {
 
 /** Saves proof and policy, and runs the command that the page shows. */
 export async function verifyOffline(page: Page, code = 0): Promise<string> {
+  await expand(page)
   await save(page, 'Save the proof')
   await save(page, 'Save the policy')
   return sh(await text(page, '.command'), code)
@@ -87,6 +117,7 @@ export async function verifyOffline(page: Page, code = 0): Promise<string> {
 
 /** On a phone in the dark and on a desk in the light: nothing is wider than the screen, and axe finds no barrier. */
 export async function inspect(page: Page, name: string): Promise<void> {
+  await expand(page)
   await text(page, 'body')
   await page.evaluate(axe.source)
   for (const [size, colorScheme] of [

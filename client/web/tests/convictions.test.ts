@@ -172,12 +172,13 @@ test('a fork that a read finds convicts its signers, and remains a fork', async 
   await assert.rejects(get({ relay, secret, storage }), NOT_COUNTED)
 })
 
-test('the console shows a conviction that the cluster lists, and remembers it after a reload', async () => {
+test('an open console shows a conviction that the cluster lists, and remembers it after a reload', async () => {
   write('fork.json', fork)
-  sh('quorate evidence submit fork.json')
   await visit(dev.console, async (page) => {
     const convicted = /2 of 3 replicas agree.*Node 1\s+same root.*Node 2\s+same root.*Node 3\s+convicted/s
     await go(page, 'cluster')
+    await comesToSay(page, /All 3 replicas agree/)
+    sh('quorate evidence submit fork.json')
     await comesToSay(page, convicted)
     await page.route(/\/ListEpochs\?/, (route) => route.abort())
     await leaving(page, () => page.reload())

@@ -5,7 +5,7 @@ import { createHash, generateKeyPairSync, sign } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { Locator, Page } from 'playwright-core'
-import { choose, comesToSay, follow, inspect, paste, press, says, stopAfterTests, text, visit } from './browser.js'
+import { choose, comesToSay, follow, inspect, paste, press, says, saysInDetail, stopAfterTests, text, visit } from './browser.js'
 import { freePort, read, sh, start, startCluster, startConsole, until, withKey, write } from './machine.js'
 
 const MARKUP = '<img src=x onerror=alert(1)>'
@@ -83,7 +83,7 @@ async function saves(button: Locator, expected: string | Buffer): Promise<void> 
 test('everything about an artifact is listed, and saved byte for byte', () =>
   visit(url, async (page) => {
     await choose(page, 'app')
-    await says(page, /^Trusted.*\n3 attestations listed.*\n1 entry listed.*quorate inspect/s, '#results')
+    await saysInDetail(page, /^Trusted.*\n3 attestations listed.*\n1 entry listed.*quorate inspect/s, '#results')
     for (const [label, keys, contents] of [
       ['bare statement', 'none', read('bare.json')],
       ['DSSE envelope', hash(der), read('dsse.json')],
@@ -96,7 +96,7 @@ test('everything about an artifact is listed, and saved byte for byte', () =>
     await saves(page.getByRole('button', { name: 'Save the SBOM' }), read('sbom.json'))
     await inspect(page, 'documents')
     await choose(page, 'unrecorded')
-    await says(page, /^Unknown.*openvex.*\n1 attestation listed.*\n0 entries listed/s, '#results')
+    await saysInDetail(page, /^Unknown.*openvex.*\n1 attestation listed.*\n0 entries listed/s, '#results')
   }))
 
 test('commits and images are found by their other digests, also in a UTF-16 statement with protobuf field names', () => {
@@ -118,7 +118,7 @@ test('commits and images are found by their other digests, also in a UTF-16 stat
       [hash('image'), /^Untrusted.*under the identity.*Attestations of the manifest.*sbom.size are malformed/s],
     ] as const) {
       await paste(page, pasted)
-      await says(page, words, '#results')
+      await saysInDetail(page, words, '#results')
       await saves(rowWith(page, SLSA).getByRole('button'), document)
     }
   })
@@ -131,7 +131,7 @@ test('with several files, only the lists that are opened are read', () =>
     assert.equal(await page.locator('.documents table').count(), 0)
     let scans = 0
     page.on('request', (request) => request.url().includes('/Scan?') && scans++)
-    await page.locator('.documents summary').first().click()
+    await page.locator('#results summary').first().click()
     await rowWith(page, 'openvex').waitFor()
     await says(page, /0 entries listed/)
     assert.equal(scans, 2)
@@ -141,7 +141,7 @@ test('a gateway’s page names the gateway, and says that the log is not public'
   visit(`${gateway}/console/`, async (page) => {
     await says(page, /^A gateway served this page/, '#source')
     await choose(page, 'app')
-    await says(page, /^Trusted.*\n3 attestations listed.*You may not read the ledger sigstore/s, '#results')
+    await saysInDetail(page, /^Trusted.*\n3 attestations listed.*You may not read the ledger sigstore/s, '#results')
     await saves(rowWith(page, 'DSSE envelope').getByRole('button'), read('dsse.json'))
     await follow(page, 'Trust')
     await says(page, /A compromised gateway.*Given by\s+A gateway.*public data only/s)
@@ -179,7 +179,11 @@ test('false and malformed values are marked, are never saved, and count as unrea
     let downloads = 0
     page.on('download', () => downloads++)
     await choose(page, 'damaged')
-    await says(page, /not about this artifact.*listed leaf hash.*is missing.*malformed/s, '[aria-label="Sigstore entries"]')
+    await saysInDetail(
+      page,
+      /not about this artifact.*listed leaf hash.*is missing.*malformed/s,
+      '[aria-label="Sigstore entries"]',
+    )
     assert.equal(await rowWith(page, 'malformed').count(), 5)
     assert.equal(await page.locator('td button').count(), refused.length)
     for (const [label, why] of refused) {
@@ -194,7 +198,7 @@ test('false and malformed values are marked, are never saved, and count as unrea
     await choose(page, 'app', 'unrecorded')
     await says(page, /^2 of 2 files/, '#results')
     await page.route(/\/Scan\?/, (route) => route.abort())
-    await page.locator('.documents summary').first().click()
+    await page.locator('#results summary').first().click()
     await comesToSay(page, /Attestations\s+Not read.*Sigstore log\s+Not read/s)
     await choose(page, 'app')
     await says(page, /^No response/, '#results')

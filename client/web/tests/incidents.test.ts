@@ -13,8 +13,10 @@ import {
   paste,
   press,
   says,
+  saysInDetail,
   stopAfterTests,
   text,
+  tones,
   verifyOffline,
   visit,
 } from './browser.js'
@@ -35,6 +37,7 @@ function notarize(name: string, ...chain: string[]): string {
 
 const malware = (number: number) => ({
   id: `MAL-2026-${number}`,
+  aliases: [`GHSA-evil-${number}`],
   modified: '2026-01-01T00:00:00Z',
   summary: `Malicious code in evil${number}`,
   affected: [{ package: { ecosystem: 'npm', name: `evil${number}` }, versions: ['1.0.0'] }],
@@ -60,7 +63,7 @@ async function find(page: Page, subject: string): Promise<void> {
 test('the lists come in pages, and lead to what an untrust or an advisory affects', () =>
   visit(url, async (page) => {
     await follow(page, 'Incidents')
-    await says(page, /pad@1.0.0\s+untrusted\s+stolen.*1 record: proven.*5\d ranges so far, from 50 package names/s)
+    await says(page, /pad@1.0.0\s+untrusted\s+stolen.*1 record: proven.*50 ranges so far, from 61 package names/s)
     await press(page, 'Show more')
     await says(page, /62 ranges, and there are no others/)
     await says(page, /ACME-2\s+pkg:npm\/log@<0.5.0\s+lifted/)
@@ -74,10 +77,44 @@ test('the lists come in pages, and lead to what an untrust or an advisory affect
     )
     assert.equal(await page.locator('img').count(), 0)
     await find(page, 'pkg:npm/LOG')
-    await says(page, /ACME-1.*ACME-2.*2 ranges, and there are no others.*3 artifacts affected/s)
+    await says(page, /ACME-1.*ACME-2.*2 ranges, and there are no others.*2 artifacts affected.*In 1 artifact/s)
     await inspect(page, 'impact')
     await find(page, 'pkg:npm/log@>=')
     await says(page, /Affected artifacts\s+This cannot be used/)
+  }))
+
+test('ranges are listed from the newest, and by their IDs within one import', () =>
+  visit(url, async (page) => {
+    await follow(page, 'Incidents')
+    await press(page, 'Show more')
+    await text(page)
+    const imported = Array.from({ length: 60 }, (_, number) => malware(number).id)
+    assert.deepEqual(await page.locator('[data-label=Advisory] a').allInnerTexts(), [...imported, 'ACME-2', 'ACME-1'])
+  }))
+
+test('an advisory is found in any letter case and by its alias, and a mistyped one is no all-clear', async () => {
+  for (const address of [url, node.url]) {
+    await visit(address, async (page) => {
+      await follow(page, 'Incidents')
+      await find(page, 'acme-1')
+      await says(page, /ACME-1\s+backdoor.*1 range, and there are no others/s)
+      if (address === url) await says(page, /2 artifacts affected/)
+      await find(page, 'ghsa-EVIL-7')
+      await says(page, /MAL-2026-7\s.*evil7.*1 range, and there are no others/s)
+      await find(page, 'ACME-11')
+      await says(page, /This ledger has no such advisory/)
+      assert.doesNotMatch(await text(page), /No artifact/)
+    })
+  }
+})
+
+test('a fixed version is outside the range, and affects nothing', () =>
+  visit(url, async (page) => {
+    await go(page, 'impact?subject=pkg:npm/log@1.2.0')
+    await says(page, /ACME-1.*outside the range.*No artifact is affected\s+In 1 artifact, it is a version that no/s)
+    assert.deepEqual(await tones(page, '[aria-label="Version ranges"] .pill, .verdict'), ['grey', 'grey', 'grey'])
+    await find(page, 'pkg:npm/log@1.1.0')
+    await says(page, /<1.2.0\s+untrusted.*1 artifact affected, 1 stopped/s)
   }))
 
 test('a report that the ledger does not support is not confirmed', () =>
@@ -93,9 +130,17 @@ test('a report that the ledger does not support is not confirmed', () =>
 test('a verdict names the advisory, with the proof of its range', () =>
   visit(url, async (page) => {
     await choose(page, 'shop')
-    await says(page, /^Untrusted.*Advisory\s+ACME-1\s+Path.*ACME-1\s+backdoor <img.*>=1.0.0\|<1.2.0\s+untrusted/s, '#results')
+    await saysInDetail(
+      page,
+      /^Untrusted.*Advisory\s+ACME-1\s+Path.*ACME-1\s+backdoor <img.*>=1.0.0\|<1.2.0\s+untrusted/s,
+      '#results',
+    )
     await follow(page, 'Check the component')
-    await says(page, /^Untrusted\s+operator recorded the advisory ACME-1 .* marks this package as untrusted/s, '#results')
+    await saysInDetail(
+      page,
+      /^Untrusted: backdoor .*, ACME-1\s+operator recorded the advisory ACME-1 .* marks this package as untrusted/s,
+      '#results',
+    )
     assert.doesNotMatch(await text(page), /does not count/)
     assert.match(await verifyOffline(page), /verified/)
     await inspect(page, 'advisory')
@@ -111,14 +156,14 @@ test('a verdict names the advisory, with the proof of its range', () =>
 test('an exception ends when it expires, also in an idle ledger', () =>
   visit(url, async (page) => {
     await choose(page, 'batch')
-    await says(page, /^Trusted.*ACME-1.*exempt until.*never called/s, '#results')
+    await saysInDetail(page, /^Trusted.*ACME-1.*exempt until.*never called/s, '#results')
     sh('quorate advisory exempt ACME-1 batch --expires-in 1s --reason brief')
     const isRefused = async () => {
       await paste(page, hash('batch'))
       return (await text(page, '#results')).startsWith('Untrusted')
     }
     await until(isRefused, () => 'the exception does not end')
-    assert.doesNotMatch(await text(page), /exempt until/)
+    assert.doesNotMatch(await text(page), /exception/)
   }))
 
 test('a public page finds ranges, also outside the index, and says where to get their impact', () =>
@@ -126,9 +171,12 @@ test('a public page finds ranges, also outside the index, and says where to get 
     const range = String.raw`{"advisory":"\u0058-1","package":"pkg:npm/hidden","versions":"vers:npm/*","status":"untrusted"}`
     sh(`quorate put ${rangeKey('hidden')} '[${range}]'`)
     await go(page, 'impact?subject=X-1')
-    await says(page, /read as an advisory id.*0 ranges in the advisory’s index.*Not available on this page.*quorate impact/s)
+    await says(page, /pkg:npm\/hidden.*1 range, and there are no others.*Not available on this page.*quorate impact/s)
+    sh(`quorate untrust 'pkg:npm/indexed@<2.0.0' --advisory X-1`)
+    await go(page, 'impact?subject=X-1&ledger=default')
+    await says(page, /1 range in the advisory’s index/)
     await follow(page, 'Search all packages')
-    await says(page, /pkg:npm\/hidden.*1 range, and there are no others/s)
+    await says(page, /2 ranges, and there are no others/)
     assert.equal((await fetch(`${node.url}impact`, { method: 'POST', body: '{}' })).status, 403)
   }))
 
@@ -138,7 +186,7 @@ test('the local copy does not answer a principal who may not read the ledger', (
     sh(`quorate ledger create private; quorate access grant anonymous --role auditor --ledger private
       quorate notarize shop --sbom shop.json -l private`)
     await go(page, 'impact?subject=pkg:npm/log&ledger=private')
-    await says(page, /1 artifact affected, 0 stopped/)
+    await says(page, /No artifact is affected\s+In 1 artifact/)
     await follow(page, 'Trust')
     await leaving(page, () => press(page, 'Sign out'))
     await go(page, 'impact?subject=pkg:npm/log&ledger=private')

@@ -85,6 +85,20 @@ test('another root stands out among the replicas, with evidence', async () =>
     assert.match(sh('quorate evidence verify evidence.json'), /node\/1/)
   }))
 
+test('a replica that begins to lie turns an open page red', async () => {
+  const address = await liar('forged-root')
+  await visit(await through(address), async (page) => {
+    await page.route(
+      (url) => url.searchParams.get('replica') === `https://${address}`,
+      (route) => route.abort(),
+    )
+    await go(page, 'cluster')
+    await comesToSay(page, /of 3 replicas agree|All 3 replicas agree/)
+    await page.unrouteAll()
+    await comesToSay(page, /returned a false response.*The replicas disagree/s)
+  })
+})
+
 test('a quorum that forges a root contradicts the checkpoint that the browser has kept', async () => {
   const address = await liar('forged-root', [1, 2])
   await visit(await through(address), async (page) => {

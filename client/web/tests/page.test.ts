@@ -14,6 +14,8 @@ import {
   paste,
   press,
   says,
+  saysInDetail,
+  statusOf,
   stopAfterTests,
   text,
   verifyOffline,
@@ -51,7 +53,7 @@ test('a file is hashed in the browser, and each answer can be verified offline',
       sent += request.postDataBuffer()?.length ?? 0
     })
     await choose(page, 'app-2.4.1.tar.gz')
-    await says(
+    await saysInDetail(
       page,
       /^Trusted\s+release recorded the contents of app-2.4.1.tar.gz as trusted .* on \d.* signatures of nodes \d.*signed with the key/s,
       '#results',
@@ -60,10 +62,10 @@ test('a file is hashed in the browser, and each answer can be verified offline',
     assert.match(await verifyOffline(page), /: trusted/)
     await inspect(page, 'trusted')
     await choose(page, 'app-2.4.0.tar.gz')
-    await says(page, /^Untrusted\s+operator recorded.*signed with the key/s, '#results')
+    await saysInDetail(page, /^Untrusted\s+operator recorded.*signed with the key/s, '#results')
     assert.match(await verifyOffline(page, 4), /: untrusted/)
     await choose(page, 'never')
-    await says(page, /^Unknown\s+Nobody has ever.*reports no ledger sigstore/s, '#results')
+    await saysInDetail(page, /^Unknown\s+Nobody has ever.*reports no ledger sigstore/s, '#results')
     assert.match(await verifyOffline(page), /never written/)
   }))
 
@@ -132,7 +134,7 @@ test('the page gives the verdicts of the table that all interfaces share', () =>
     const found = []
     for (const artifact of cases.map((line) => line.split('\t')[1] as string)) {
       await (artifact.includes(':') ? paste(page, artifact) : choose(page, `cases/${artifact}`))
-      found.push(`${(await text(page, '#results h2')).toLowerCase()}\t${artifact}`)
+      found.push(`${await statusOf(page)}\t${artifact}`)
     }
     assert.deepEqual(found, cases)
     await choose(page, 'cases/wheel')
@@ -146,7 +148,7 @@ test('the page gives the verdicts of the table that all interfaces share', () =>
 test('a receipt is verified, also as Windows saves it, and matched with its file', () =>
   visit(url, async (page) => {
     await paste(page, read(receipt))
-    await says(page, /Genuine receipt.*app-2.4.1.tar.gz/s)
+    await saysInDetail(page, /Genuine receipt.*app-2.4.1.tar.gz/s)
     await inspect(page, 'receipt')
     write('windows.txt', Buffer.from(`\ufeff${read(receipt).replaceAll('\n', '\r\n')}`, 'utf16le'))
     await choose(page, 'windows.txt', 'app-2.4.1.tar.gz')
@@ -192,7 +194,7 @@ test('from the keys to a history, and to a transaction', () =>
     assert.match(await verifyOffline(page), /verified: transaction/)
     await inspect(page, 'transaction')
     await follow(page, 'Browse')
-    await follow(page, '0xff00')
+    await follow(page, 'hex ff 00')
     await says(page, /binary/)
     const wrong = {
       'transaction?index=99999': /Not found/,
@@ -264,7 +266,7 @@ test('the keyboard is enough', () =>
     assert.equal(await text(page, ':focus'), 'Check an artifact')
     const [chooser] = await Promise.all([page.waitForEvent('filechooser'), keys('Tab', 'Space')])
     await chooser.setFiles(write('empty', ''))
-    await says(page, /^Unknown.*e3b0c442/s, '[aria-live]')
+    await says(page, /^Unknown.*contents of empty/s, '[aria-live]')
     await keys('Tab')
     await page.keyboard.insertText(hashOf('app-2.4.1.tar.gz'))
     await keys('Enter')

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { Page } from 'playwright-core'
 import { Client, recordOf, useWasm } from '../src/index.js'
-import { choose, follow, go, inspect, paste, says, stopAfterTests, text, verifyOffline, visit } from './browser.js'
+import { choose, follow, go, inspect, paste, says, saysInDetail, stopAfterTests, text, verifyOffline, visit } from './browser.js'
 import { read, sh, startCluster, startConsole, withKey, write } from './machine.js'
 
 const RETRACTIONS = '_privileged/notary/retractions'
@@ -67,7 +67,7 @@ stopAfterTests()
 /** Checks a file, and compares the card's colour with `tone` and with the decision of the command line's gate. */
 async function shows(page: Page, name: string, tone: string, words: RegExp): Promise<void> {
   await choose(page, name)
-  await says(page, words, '#results')
+  await saysInDetail(page, words)
   assert.equal(await page.locator('#results .verdict').getAttribute('class'), `card verdict ${tone}`)
   const decision = sh(`quorate authenticate ${name} --gate default-gate.toml 2>&1 && echo allowed || true`)
   assert.match(decision, tone === 'good' ? /^allowed$/m : /fails the rule "(?:components|untrusted|unknown)"/)
@@ -76,16 +76,16 @@ async function shows(page: Page, name: string, tone: string, words: RegExp): Pro
 test('an untrusted component of an earlier SBOM is shown with its reason, and no view is green', () =>
   visit(url, async (page) => {
     await shows(page, 'clean', 'good', /^Trusted\n/)
-    await shows(page, 'attached', 'bad', /^Untrusted\n.*Its component \S*bad.* is untrusted.*backdoor <img/s)
+    await shows(page, 'attached', 'bad', /^Untrusted: .*Its component \S*bad.* is untrusted.*backdoor <img/s)
     await says(page, /Rule\s+components\s+Path\s+SBOM from ci > \S*bad.*Next\s+Use a build without it/s)
     assert.doesNotMatch(await text(page, '#results'), /\btrusted/i)
     assert.equal(await page.getByRole('button', { name: 'Save the SBOM' }).count(), 2)
     assert.equal(await page.locator('img').count(), 0)
     await inspect(page, 'component')
     await follow(page, 'Check the component')
-    await says(page, /^Untrusted\s+operator recorded/, '#results')
+    await says(page, /^Untrusted: backdoor .*\s+operator recorded/, '#results')
     await choose(page, 'clean', 'attached')
-    await says(page, /^1 of 2 files.*attached\s+Untrusted\s+clean\s+Trusted/s, '#results')
+    await says(page, /^1 of 2 files.*attached\s+Untrusted: backdoor .*\s+clean\s+Trusted/s, '#results')
     for (const view of ['search?name=attached', 'browse', `key?key=${hash('attached')}`]) {
       await go(page, view)
       await says(page, /attached\s+untrusted\s+trusted|record says trusted attached/)
@@ -94,19 +94,19 @@ test('an untrusted component of an earlier SBOM is shown with its reason, and no
   }))
 
 test('an unsupported component is a warning', () =>
-  visit(url, (page) => shows(page, 'outdated', 'warn', /^Unsupported\n.*Its component \S*old.* is unsupported/s)))
+  visit(url, (page) => shows(page, 'outdated', 'warn', /^Unsupported: .*Its component \S*old.* is unsupported/s)))
 
 test('an attested SBOM counts under every digest of a file', () =>
   visit(url, async (page) => {
     for (const algorithm of ['sha256', 'sha1', 'sha384', 'sha512']) {
       attest(`by-${algorithm}`, algorithm, 'bad', putTrusted)
-      await shows(page, `by-${algorithm}`, 'bad', /^Untrusted\n.*Its component/s)
+      await shows(page, `by-${algorithm}`, 'bad', /^Untrusted: .*Its component/s)
     }
     await paste(page, hash('by-sha256'))
-    await says(page, /^Untrusted\n.*Its component/s, '#results')
+    await says(page, /^Untrusted: .*Its component/s, '#results')
     await page.evaluate(() => Object.defineProperty(crypto, 'subtle', { value: undefined }))
     await choose(page, 'by-sha512')
-    await says(page, /^Untrusted\n.*contents of by-sha512/s, '#results')
+    await says(page, /^Untrusted: .*contents of by-sha512/s, '#results')
   }))
 
 test('a deleted attestation is an unreadable document until the command on the card retracts it', () =>

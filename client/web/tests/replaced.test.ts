@@ -5,7 +5,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import type * as Package from '../src/index.js'
-import { choose, save, says, stopAfterTests, text, visit } from './browser.js'
+import { choose, save, says, saysInDetail, stopAfterTests, text, visit } from './browser.js'
 import { addNode, path, read, sh, startCluster, stop, write } from './machine.js'
 
 const { Client }: typeof Package = await import(pathToFileURL('dist/index.js').href)
@@ -59,20 +59,20 @@ test('offline, the membership file verifies a receipt, and unknown signers are n
 test('an exported page takes the membership file together with a receipt', async () => {
   await visit(pathToFileURL(path('first.html')).href, async (page) => {
     await choose(page, 'app', receipt)
-    await says(page, /^Not verified: unknown signers.*node\/2/s, '#results')
+    await says(page, /could not be checked.*Not verified: unknown signers.*node\/2/s, '#results')
     await choose(page, 'app', receipt, `new/${name}`)
     await says(page, /^Trusted, by its receipt.*signatures of node 2\./s, '#results')
   })
   await visit(pathToFileURL(path('current.html')).href, async (page) => {
     await choose(page, 'old/k.tlog-proof', `old/${name}`)
-    await says(page, /^Genuine receipt.*signatures of node 2\..*its membership file/s, '#results')
+    await saysInDetail(page, /^Genuine receipt.*signatures of node 2\..*its membership file/s, '#results')
   })
 })
 
 test('the console saves the membership file with a proof', () =>
   visit(relay, async (page) => {
     await choose(page, 'app')
-    await says(page, /^Trusted/, '#results')
+    await saysInDetail(page, /^Trusted/, '#results')
     await save(page, 'Save the proof')
     await save(page, 'Save the membership file')
     sh((await text(page, '.command')).replace(/--policy \S+/, '--policy c/client/default.policy'))

@@ -44,7 +44,7 @@ test('console-check.png: three files, one of them untrusted', () =>
   visit(url, async (page) => {
     await choose(page, ...FILES)
     await says(page, /^1 of 3 files.*Untrusted.*Trusted.*Trusted/s, '#results')
-    await capture(page, 'console-check', 1085)
+    await capture(page, 'console-check', 1130)
   }))
 
 test('console-impact.png: an advisory that stops one artifact, while another is exempt', () =>

@@ -1,7 +1,8 @@
 //! Answers impact queries from the user's verified copy of a ledger, which is the one that `quorate impact` keeps.
 //!
 //! The first update of a copy can take longer than a request may, so a search runs on its own. The page repeats its request until
-//! the response has the result: `{"impact": …, "size": N}`. Until then, the response is `{"copied": N, "size": N}`.
+//! the response has the result: `{"impact": …, "size": N}` or `{"unknown_advisory": ID}`. Until then, the response is
+//! `{"copied": N, "size": N}`.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -113,6 +114,10 @@ async fn search(
     mirror.check_for_loss(client, name).await?;
     let mut snapshot = mirror.snapshot(&ledger, progress).await?;
     let impact = snapshot.impact(subjects).await?;
+    let unmatched: Vec<_> = impact.unmatched.iter().map(|position| &subjects[*position]).collect();
+    if let Some(id) = snapshot.unknown_advisory(&unmatched).await? {
+        return Ok(json!({"unknown_advisory": id}).to_string().into());
+    }
     let size = snapshot.updated.checkpoint.checkpoint().size.get();
     Ok(json!({"impact": impact, "size": size}).to_string().into())
 }

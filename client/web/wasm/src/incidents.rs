@@ -30,20 +30,25 @@ pub(crate) fn ranges(exchange: &Exchange, lookup: &mut Lookup) -> Outcome<Value>
         question.advisory.as_ref().is_none_or(|id| *id == stated.advisory)
             && package.as_ref().is_none_or(|it| it.matches_any_version(stated.range.package()))
     };
+    let version = package.as_ref().filter(|it| !it.version().is_empty() && it.range() == Ok(None));
     Ok(object! {found: object! {
-        items: ranges.iter().filter(is_wanted).map(stated_range).collect::<Value>(),
+        items: ranges.iter().filter(is_wanted).map(|it| stated_range(it, version)).collect::<Value>(),
         skipped: skipped_writes(&keys, &ranges, lookup)
     }})
 }
 
-fn stated_range(StatedRange { stated, index, lifted_at, .. }: &StatedRange) -> Value {
+fn stated_range(
+    StatedRange { stated, index, lifted_at, .. }: &StatedRange,
+    version: Option<&Package>,
+) -> Value {
     object! {
         advisory: stated.advisory.as_str(),
         range: stated.range.to_string(),
         status: stated.status.word(),
         reason: stated.reason.as_str(),
         index: index.get(),
-        liftedAt: lifted_at.map(LogIndex::get)
+        liftedAt: lifted_at.map(LogIndex::get),
+        excludes: version.is_some_and(|it| !stated.range.coverage(it).is_covered())
     }
 }
 
