@@ -1,6 +1,6 @@
 //! `quorate dev` and its nodes, as processes: what is started ends, what is killed comes back, what was written stays.
 
-use std::io::{BufRead as _, BufReader, Read as _};
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpStream, UdpSocket};
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
@@ -106,6 +106,16 @@ fn answers(http: &str) -> bool {
     TcpStream::connect(http.trim_start_matches("http://")).is_ok()
 }
 
+/// The status of a GET request without credentials, to this path at the host of `url`.
+fn status_of(url: &str, path: &str) -> u16 {
+    let host = url.split('/').nth(2).unwrap();
+    let mut stream = TcpStream::connect(host).unwrap();
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    write!(stream, "GET {path} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n\r\n").unwrap();
+    let line = BufReader::new(stream).lines().next().unwrap().unwrap();
+    line.split(' ').nth(1).unwrap().parse().unwrap()
+}
+
 #[test]
 fn a_killed_node_is_reported_comes_back_and_all_end_together() {
     let home = tempfile::tempdir().unwrap();
@@ -148,6 +158,24 @@ fn a_killed_node_is_reported_comes_back_and_all_end_together() {
     assert!(UdpSocket::bind(https[0].trim_start_matches("http://")).is_err(), "and claimed again");
     let get = run(home.path(), &["get", "greeting", "--raw"]);
     assert_eq!(get.stdout, b"and again", "data is kept: {}", self::errors(&get));
+}
+
+#[test]
+fn a_cluster_with_access_control_resumes_and_still_refuses_strangers() {
+    let home = tempfile::tempdir().unwrap();
+    let dev = Dev::start(home.path(), &["--nodes", "1", "--hardened"]);
+    for arguments in [["put", "greeting", "hello"], ["access", "close", "--yes"]] {
+        let output = run(home.path(), &arguments);
+        assert!(output.status.success(), "{}", errors(&output));
+    }
+    assert_eq!(dev.end("-INT").0, Some(0));
+
+    let dev = Dev::start(home.path(), &[]);
+    let get = run(home.path(), &["get", "greeting", "--raw"]);
+    assert_eq!(get.stdout, b"hello", "the context is still the operator's: {}", errors(&get));
+    assert_eq!(status_of(&dev.node(0, "http"), "/default/checkpoint"), 403);
+    let gateway = dev.document["gateway"]["url"].as_str().unwrap();
+    assert_eq!(status_of(gateway, "/v1/ledgers/default/keys/greeting"), 401);
 }
 
 #[test]

@@ -17,8 +17,10 @@ const READY_WITHIN: Duration = Duration::from_secs(120);
 /// How often a node that is starting is asked.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
-/// Paths that answer 200 once a node serves clients: it has caught up, and the first ledger is certified.
-const READY_PATHS: [&str; 2] = ["/readyz", "/default/checkpoint"];
+/// Answers 200 once a node has caught up.
+const READY_PATH: &str = "/readyz";
+/// Answers 200 once the first ledger is certified. The caller is anonymous, so access control can refuse it for good.
+const CHECKPOINT_PATH: &str = "/default/checkpoint";
 
 /// The pause before the first restart, long enough to see that the node is gone; doubled with each early end.
 const FIRST_PAUSE: Duration = Duration::from_secs(2);
@@ -162,9 +164,11 @@ async fn has_fault(node: &DevNode) -> bool {
 }
 
 async fn not_ready(node: &DevNode) -> Option<String> {
-    for path in READY_PATHS {
+    for path in [READY_PATH, CHECKPOINT_PATH] {
         let reason = match probe(&node.http, path, ANSWER_WITHIN).await {
             Ok(answer) if answer.status == 200 => continue,
+            // Waiting cures no client error, and only a cluster that has served before can have been configured to give one.
+            Ok(answer) if path == CHECKPOINT_PATH && (400..500).contains(&answer.status) => continue,
             Ok(answer) => format!("{path} returned {}: {}", answer.status, answer.body),
             Err(error) => format!("{path}: {error}"),
         };
