@@ -1,5 +1,7 @@
 //! Reads the VEX statements of artifacts, and adds the exceptions that they [grant](vex_grants) to a lookup.
 
+use std::collections::BTreeSet;
+
 use quorate_base::time::clock;
 use quorate_client::Ledger;
 use quorate_notary::{ApprovedRelease, Kind, Lookup, Notary, Review};
@@ -37,7 +39,8 @@ impl Statements<'_> {
             Attestations::open(self.ledger.clone(), Some(SignerRegistry::open(self.log.clone()).await?))
                 .await?;
         let (mut approved, mut has_granted) = (Vec::<ApprovedRelease>::new(), false);
-        for product in self.policy.vex.iter().flat_map(|rule| &rule.products) {
+        let products: BTreeSet<_> = self.policy.vex.iter().flat_map(|rule| &rule.products).collect();
+        for product in products {
             approved.extend(Notary::new(self.ledger.clone()).approved_releases(Some(product)).await?);
         }
         for profile in &profiles {
