@@ -6,6 +6,7 @@
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use quorate_base::time::{clock, rfc3339};
 use quorate_client::files::{FileError, create_directory, write_atomically};
@@ -35,6 +36,9 @@ pub struct Outbox {
     directory: PathBuf,
     ledger: Ledger,
     records_decisions: bool,
+    /// The number of waiting records, once the directory has been listed. It saves a listing for each decision, and misses only
+    /// what other gates have added or sent since the last [`Outbox::send`] began.
+    count: Mutex<Option<usize>>,
 }
 
 /// What a gate has decided in one check.
@@ -60,15 +64,16 @@ impl Outbox {
             directory: directory.join(scope.to_string()),
             ledger: client.ledger(&policy.record),
             records_decisions: policy.record_decisions,
+            count: Mutex::default(),
         }
     }
 
-    /// Adds the records of a check, unless it needs none.
+    /// Adds the records of a check, unless it needs none. It blocks until they are on disk.
     pub fn add(&self, check: &Check<'_>) -> Result<(), Error> {
         let stream = match check.break_glass {
             Some(_) => BREAK_GLASS,
             None if !self.records_decisions => return Ok(()),
-            None if self.waiting()?.len() >= MAX_WAITING => {
+            None if self.is_full()? => {
                 return Err(Error::OutboxFull(self.directory.clone()));
             }
             None => DECISIONS,
@@ -92,6 +97,9 @@ impl Outbox {
             let key = stream.new_keys(1)?.remove(0);
             let name = String::from_utf8_lossy(&key[EVENT.prefix().len()..]).replace('/', ".");
             write_atomically(&self.directory.join(format!("{name}.json")), record.to_string().as_bytes())?;
+            if let Some(count) = &mut *self.count() {
+                *count += 1;
+            }
         }
         Ok(())
     }
@@ -118,6 +126,9 @@ impl Outbox {
             }
             // A file that remains is only looked up again.
             paths.iter().for_each(|path| drop(fs::remove_file(path)));
+            if let Some(count) = &mut *self.count() {
+                *count = count.saturating_sub(paths.len());
+            }
         }
         Ok(())
     }
@@ -131,10 +142,21 @@ impl Outbox {
         )
     }
 
-    /// `STREAM.ID` for each record, in the order of sending.
+    fn count(&self) -> MutexGuard<'_, Option<usize>> {
+        self.count.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn is_full(&self) -> Result<bool, FileError> {
+        let known = *self.count();
+        let count = known.map_or_else(|| self.waiting().map(|names| names.len()), Ok)?;
+        Ok(count >= MAX_WAITING)
+    }
+
+    /// `STREAM.ID` for each record, in the order of sending. It also corrects the count.
     fn waiting(&self) -> Result<Vec<String>, FileError> {
         let entries = match fs::read_dir(&self.directory) {
             Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
+                *self.count() = Some(0);
                 return Ok(Vec::new());
             }
             entries => entries.map_err(FileError::io("read", &self.directory))?,
@@ -146,6 +168,7 @@ impl Outbox {
             name.split_once('.').is_some_and(|(stream, _)| [BREAK_GLASS, DECISIONS].contains(&stream))
         });
         names.sort();
+        *self.count() = Some(names.len());
         Ok(names)
     }
 }

@@ -63,3 +63,25 @@ async fn decisions_are_stored_if_the_policy_asks_and_never_skipped_silently() {
     assert!(matches!(summary, Err(Error::CannotRecord)));
     assert!(parse_policy("ledger = 'builds'\nrecord = 'builds'").unwrap_err().contains("of its own"));
 }
+
+#[tokio::test]
+async fn a_full_outbox_takes_only_break_glass_until_it_has_room_again() {
+    let (fixture, refusal) = (Fixture::new(), Refusal::new(Rule::Unknown, "app", "unknown", ""));
+    let open = || outbox(&fixture, "record_decisions = true");
+    let decision = check(None, &refusal);
+    open().add(&decision).unwrap();
+    let directory = fixture.directory.path().read_dir().unwrap().next().unwrap().unwrap().path();
+    for number in 2..10_000 {
+        std::fs::write(directory.join(format!("decisions.{number}.json")), "").unwrap();
+    }
+    let outbox = open();
+    outbox.add(&decision).unwrap();
+    assert!(matches!(outbox.add(&decision), Err(Error::OutboxFull(_))));
+    assert!(matches!(open().add(&decision), Err(Error::OutboxFull(_))));
+    outbox.add(&check(Some("INC-7"), &refusal)).unwrap();
+
+    // As if another gate had sent them.
+    std::fs::remove_dir_all(&directory).unwrap();
+    outbox.send().await.unwrap();
+    outbox.add(&decision).unwrap();
+}
