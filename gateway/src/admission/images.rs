@@ -49,10 +49,21 @@ pub(super) struct Check<'a> {
     pub(super) deadlines: Deadlines,
 }
 
-pub(super) struct Verdict {
-    pub(super) refusals: Vec<Refusal>,
+pub(super) struct Verdict<'a> {
+    /// Each with the reference that it refuses. A failure of the ledger refuses every image that needed it.
+    pub(super) refusals: Vec<(&'a str, Refusal)>,
     /// Whether an earlier result stood in for the ledger.
     pub(super) is_reused: bool,
+}
+
+impl Verdict<'_> {
+    pub(super) fn all(&self) -> impl Iterator<Item = &Refusal> {
+        self.refusals.iter().map(|(_, refusal)| refusal)
+    }
+
+    pub(super) fn of(&self, reference: &str) -> impl Iterator<Item = &Refusal> {
+        self.refusals.iter().filter(move |(own, _)| *own == reference).map(|(_, refusal)| refusal)
+    }
 }
 
 /// The result of asking a registry for one reference.
@@ -133,28 +144,25 @@ impl ImageGate {
 
 impl Check<'_> {
     /// Decides on every platform of these references. What is undecided at the deadline is a refusal.
-    pub(super) async fn run(&self, references: &[&str]) -> Verdict {
+    pub(super) async fn run<'a>(&self, references: &[&'a str]) -> Verdict<'a> {
         let mut pending: FuturesUnordered<_> = references.iter().map(|it| self.read(it)).collect();
         let prompt: Vec<_> = pending.by_ref().take_until(sleep(PROMPT_READ)).collect().await;
         // If the ledger is slow too, the time that a silent registry leaves would not be enough to find an untrust.
         let awaited = references.iter().filter(|it| !prompt.iter().any(|read| read.reference == **it));
-        let digests = awaited.filter_map(|it| Some(by_digest(it, digest_in(it)?))).collect();
+        let digests = awaited.filter_map(|it| Some((*it, by_digest(it, digest_in(it)?)))).collect();
         let late = async { self.decide(&pending.collect::<Vec<_>>().await).await };
         let (prompt, late, early) =
             tokio::join!(self.decide(&prompt), late, self.evaluate(Subject::Digest, digests));
 
-        let is_reused = prompt.iter().chain(&late).any(|it| it.is_reused);
-        let mut refusals: Vec<_> = prompt.into_iter().chain(late).flat_map(|it| it.refusals).collect();
-        for early in early.into_iter().flat_map(|it| it.refusals) {
-            let repeats = |it: &Refusal| {
-                (it.rule, it.outcome) == (early.rule, early.outcome)
-                    && it.artifact.starts_with(&early.artifact)
-            };
-            if !refusals.iter().any(repeats) {
-                refusals.push(early);
+        let is_reused = prompt.iter().chain(&late).any(|(_, it)| it.is_reused);
+        let refusals = prompt.into_iter().chain(late).flat_map(refusals_of).collect();
+        let mut verdict = Verdict { refusals, is_reused };
+        for (reference, early) in early.into_iter().flat_map(refusals_of) {
+            if !verdict.of(reference).any(|it| (it.rule, it.outcome) == (early.rule, early.outcome)) {
+                verdict.refusals.push((reference, early));
             }
         }
-        Verdict { refusals, is_reused }
+        verdict
     }
 
     async fn read<'a>(&self, reference: &'a str) -> Read<'a> {
@@ -176,20 +184,22 @@ impl Check<'_> {
         self.is_template && subject == Subject::ExemptImage
     }
 
-    async fn decide(&self, reads: &[Read<'_>]) -> Vec<Decision> {
+    async fn decide<'a>(&self, reads: &[Read<'a>]) -> Vec<(&'a str, Decision)> {
         let mut regular = Vec::new();
         let mut exempt = Vec::new();
         let mut digests = Vec::new();
         let mut unread = Vec::new();
         for Read { reference, subject, digest, image } in reads {
             match image {
-                Ok(found) if *subject == Subject::ExemptImage => exempt.extend_from_slice(&found.artifacts),
-                Ok(found) => regular.push(found),
+                Ok(found) if *subject == Subject::ExemptImage => {
+                    exempt.extend(platforms_of(reference, found))
+                }
+                Ok(found) => regular.push((*reference, found)),
                 Err(refusal) => {
                     // A node may have the image already, and break-glass overrides the refusal.
-                    digests.extend(digest.map(|digest| by_digest(reference, digest)));
+                    digests.extend(digest.map(|digest| (*reference, by_digest(reference, digest))));
                     if !self.may_be_placeholder(*subject) {
-                        unread.push(Decision::refused(refusal.clone()));
+                        unread.push((*reference, Decision::refused(refusal.clone())));
                     }
                 }
             }
@@ -202,24 +212,32 @@ impl Check<'_> {
         [regular, exempt, digests, unread].concat()
     }
 
-    async fn evaluate(&self, subject: Subject, artifacts: Vec<Artifact>) -> Vec<Decision> {
+    async fn evaluate<'a>(
+        &self,
+        subject: Subject,
+        artifacts: Vec<(&'a str, Artifact)>,
+    ) -> Vec<(&'a str, Decision)> {
         if artifacts.is_empty() {
             return Vec::new();
         }
-        self.gate.evaluate(subject, artifacts, Some(self.deadlines.response)).await.decisions
+        let (references, artifacts): (Vec<_>, Vec<_>) = artifacts.into_iter().unzip();
+        let decisions = self.gate.evaluate(subject, artifacts, Some(self.deadlines.response)).await.decisions;
+        assert_eq!(references.len(), decisions.len(), "a decision for each artifact");
+        references.into_iter().zip(decisions).collect()
     }
 
-    async fn decide_with_layers(&self, images: &[&Found]) -> Vec<Decision> {
-        let artifacts = images.iter().flat_map(|it| it.artifacts.clone()).collect();
-        let mut decisions = self.evaluate(Subject::Image, artifacts).await;
+    async fn decide_with_layers<'a>(&self, images: &[(&'a str, &Found)]) -> Vec<(&'a str, Decision)> {
+        let artifacts = images.iter().flat_map(|(reference, found)| platforms_of(reference, found)).collect();
+        let (references, mut decisions): (Vec<_>, Vec<_>) =
+            self.evaluate(Subject::Image, artifacts).await.into_iter().unzip();
         let mut rest = decisions.as_mut_slice();
         let mut checks = Vec::new();
-        for image in images {
+        for (_, image) in images {
             let own = rest.split_off_mut(..image.artifacts.len()).expect("a decision for each artifact");
             checks.push(self.require_layers(image, own));
         }
         join_all(checks).await;
-        decisions
+        references.into_iter().zip(decisions).collect()
     }
 
     /// Trust belongs to a configuration, and some runtimes do not compare the layers with it. So unless the approvals name the
@@ -243,6 +261,14 @@ impl Check<'_> {
             )),
         });
     }
+}
+
+fn platforms_of<'a>(reference: &'a str, found: &Found) -> Vec<(&'a str, Artifact)> {
+    found.artifacts.iter().map(|it| (reference, it.clone())).collect()
+}
+
+fn refusals_of((reference, decision): (&str, Decision)) -> impl Iterator<Item = (&str, Refusal)> {
+    decision.refusals.into_iter().map(move |it| (reference, it))
 }
 
 /// The host and the repository by Docker's rules, such as `docker.io/library/auto` for `auto`.

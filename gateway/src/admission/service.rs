@@ -52,7 +52,7 @@ pub(crate) struct Admission {
     listing_tokens: Option<Tokens>,
     monitor: Monitor,
     /// By the name of the gate.
-    outboxes: BTreeMap<String, Outbox>,
+    outboxes: BTreeMap<String, Arc<Outbox>>,
 }
 
 /// How the API server is recognised.
@@ -73,7 +73,7 @@ impl Admission {
         let outboxes = config
             .gates
             .iter()
-            .map(|(name, policy)| (name.clone(), Outbox::new(client, policy, &config.outbox)))
+            .map(|(name, policy)| (name.clone(), Arc::new(Outbox::new(client, policy, &config.outbox))))
             .collect();
         let gates = config.gates.into_iter().map(|(name, policy)| {
             let results = config.results.as_deref();

@@ -5,6 +5,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
@@ -15,6 +16,7 @@ use quorate_core::display::{line, shorten};
 use quorate_gate::{Enforcement, Outbox, Refusal, Rule};
 use quorate_notary::RegistryImage;
 use serde_json::{Value, json};
+use tokio::task::spawn_blocking;
 use tokio::time::timeout_at;
 
 use super::deadlines::Deadlines;
@@ -44,7 +46,7 @@ pub(super) struct Call<'a> {
     pub(super) scope: Scope,
     pub(super) gate_name: &'a str,
     pub(super) images: &'a ImageGate,
-    pub(super) outbox: &'a Outbox,
+    pub(super) outbox: &'a Arc<Outbox>,
     pub(super) api: &'a Api,
     pub(super) exempt: &'a BTreeSet<String>,
     pub(super) deadlines: Deadlines,
@@ -149,30 +151,35 @@ impl Call<'_> {
         let advice = Check { deadlines: self.deadlines.min(Deadlines::within(WARNING_TIMEOUT)), ..check };
         let (mut verdict, of_kept) = tokio::join!(check.run(&added), advice.run(&kept));
         // The kubelet resolves a tag later, and could get another image. A template is safe, because its Pods are checked.
-        if verdict.refusals.is_empty() && request.is_pod() && self.enforcement() != Enforcement::Report {
-            verdict.refusals.extend(added.iter().filter(|it| !it.contains('@')).map(|tag| {
-                let next = "name it by digest, or check the mutating webhook and the speed of the registry";
-                Refusal::new(Rule::Unreadable, tag, "its tag was not pinned to a digest", next)
-            }));
+        if request.is_pod() && self.enforcement() != Enforcement::Report {
+            let next = "name it by digest, or check the mutating webhook and the speed of the registry";
+            for &tag in added.iter().filter(|it| !it.contains('@')) {
+                if verdict.of(tag).next().is_none() {
+                    let refusal =
+                        Refusal::new(Rule::Unreadable, tag, "its tag was not pinned to a digest", next);
+                    verdict.refusals.push((tag, refusal));
+                }
+            }
         }
         let mut response =
             if added.is_empty() { json!({"allowed": true}) } else { self.decide(request, change, &verdict) };
         if !added.is_empty() && request.dry_run != Some(true) {
-            self.record(request, &added, &verdict, response["auditAnnotations"]["result"] == "break_glass");
+            let is_break_glass = response["auditAnnotations"]["result"] == "break_glass";
+            self.record(request, &added, &verdict, is_break_glass).await;
         }
         if response["allowed"] == true {
-            add_warnings(&mut response, self.warnings_about_pods(&of_kept.refusals));
+            add_warnings(&mut response, self.warnings_about_pods(&of_kept));
         }
         response
     }
 
     /// Decides on the images that a request adds.
-    fn decide(&self, request: &Request, change: &Change, verdict: &Verdict) -> Value {
+    fn decide(&self, request: &Request, change: &Change, verdict: &Verdict<'_>) -> Value {
         let enforcement = self.enforcement();
         // No outage stops scaling down, and nothing stops scaling to zero.
         let is_waived = |it: &Refusal| change.scales_down && (change.size == 0 || it.rule.is_failure());
         let (stopping, reported): (Vec<_>, Vec<_>) =
-            verdict.refusals.iter().partition(|it| it.stops(enforcement) && !is_waived(it));
+            verdict.all().partition(|it| it.stops(enforcement) && !is_waived(it));
         let result = match enforcement {
             _ if !stopping.is_empty() => "refused",
             _ if reported.is_empty() && verdict.is_reused => "reused",
@@ -200,26 +207,36 @@ impl Call<'_> {
     }
 
     /// A failure changes no decision, because the API server's audit log has it too, and a full disk must not stop a cluster.
-    fn record(&self, request: &Request, images: &[&str], verdict: &Verdict, is_break_glass: bool) {
-        // A refusal names an image as it was read, so each image is recorded with those of the whole request.
-        let artifacts =
-            images.iter().map(|image| (*image, None, verdict.refusals.iter().collect())).collect();
-        let check = quorate_gate::Check {
-            ledger: self.images.ledger(),
-            user: Some(&request.describe()),
-            break_glass: is_break_glass.then_some("the namespace has the break-glass label"),
-            mode: self.enforcement(),
-            artifacts,
-        };
-        if let Err(error) = self.outbox.add(&check) {
+    async fn record(&self, request: &Request, images: &[&str], verdict: &Verdict<'_>, is_break_glass: bool) {
+        if !is_break_glass && !self.images.policy().record_decisions {
+            return;
+        }
+        let images: Vec<(String, Vec<Refusal>)> =
+            images.iter().map(|&image| (image.to_owned(), verdict.of(image).cloned().collect())).collect();
+        let (outbox, ledger) = (Arc::clone(self.outbox), self.images.ledger().to_owned());
+        let (user, mode) = (request.describe(), self.enforcement());
+        // The response waits until the record is on disk, but the other requests of this worker must not.
+        let written = spawn_blocking(move || {
+            let artifacts =
+                images.iter().map(|(image, refusals)| (image.as_str(), None, refusals.iter().collect()));
+            let check = quorate_gate::Check {
+                ledger: &ledger,
+                user: Some(&user),
+                break_glass: is_break_glass.then_some("the namespace has the break-glass label"),
+                mode,
+                artifacts: artifacts.collect(),
+            };
+            outbox.add(&check).map_err(|error| error.to_string())
+        });
+        if let Err(error) = written.await.unwrap_or_else(|error| Err(error.to_string())) {
             self.api.telemetry.warn_sparingly(&format!("a decision was not recorded: {error}"));
         }
     }
 
-    fn warnings_about_pods(&self, refusals: &[Refusal]) -> Vec<String> {
+    fn warnings_about_pods(&self, kept: &Verdict<'_>) -> Vec<String> {
         let enforcement = self.enforcement();
         let is_report = enforcement == Enforcement::Report;
-        let relevant: Vec<_> = refusals.iter().filter(|it| is_report || it.stops(enforcement)).collect();
+        let relevant: Vec<_> = kept.all().filter(|it| is_report || it.stops(enforcement)).collect();
         let note = if is_report {
             "report only"
         } else if relevant.iter().all(|it| it.rule.is_failure()) {

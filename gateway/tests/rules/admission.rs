@@ -1,10 +1,11 @@
 //! The decisions of admission control, with a mock registry and a mock Kubernetes API.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::net::SocketAddr;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use quorate_client::Hash;
+use quorate_client::{Hash, Query, ReadOptions};
 use quorate_gateway::{AdmissionConfig, Config, WebhookCredential};
 use quorate_memory::MemoryCluster;
 use quorate_net::tls::files::write_secret;
@@ -113,6 +114,18 @@ impl Fixture {
         review["response"].clone()
     }
 
+    /// Waits for the one record of the gates, and returns its key and value.
+    async fn only_record(&self) -> (Vec<u8>, Value) {
+        let ledger = self.cluster.client().ledger("gate-records");
+        let records = async || {
+            let mut scan = ledger.scan(Query::Prefix("events/".into()), ReadOptions::new());
+            scan.next_page().await.unwrap().map(|page| page.entries).unwrap_or_default()
+        };
+        eventually(async || !records().await.is_empty()).await;
+        let [entry] = &records().await[..] else { panic!("not one record") };
+        (entry.key.to_vec(), serde_json::from_slice(&entry.value.as_ref().unwrap().value).unwrap())
+    }
+
     pub(crate) async fn assert_refused(&self, request: &Value, words: &str) {
         let response = self.review("strict/check", request).await;
         assert_eq!(response["allowed"], false);
@@ -164,20 +177,45 @@ async fn break_glass_is_recorded_in_a_ledger_unless_it_is_a_dry_run() {
     ] {
         fixture.review(webhook, request).await;
     }
-    let ledger = fixture.cluster.client().ledger("gate-records");
-    let records = async || {
-        let mut scan =
-            ledger.scan(quorate_client::Query::Prefix("events/".into()), quorate_client::ReadOptions::new());
-        scan.next_page().await.unwrap().map(|page| page.entries).unwrap_or_default()
-    };
-    eventually(async || !records().await.is_empty()).await;
-    let [entry] = &records().await[..] else { panic!("not one record") };
-    let record: Value = serde_json::from_slice(&entry.value.as_ref().unwrap().value).unwrap();
-    assert!(entry.key.starts_with(b"events/break-glass/"));
+    let (key, record) = fixture.only_record().await;
+    assert!(key.starts_with(b"events/break-glass/"));
     assert_eq!(
         (&record["artifacts"][0]["name"], &record["artifacts"][0]["allowed"]),
         (&json!(image), &json!(true))
     );
+}
+
+#[tokio::test]
+async fn each_image_is_recorded_with_its_own_refusals() {
+    let fixture = Fixture::with(|config, _| {
+        let policy = quorate_gate::parse_policy("record_decisions = true").unwrap();
+        config.gates = [("recorded".to_owned(), policy)].into();
+    })
+    .await;
+    fixture.cluster.create_ledger("gate-records");
+    let (trusted, untrusted) = (fixture.image("trusted").await, fixture.image("untrusted").await);
+    let expected = BTreeMap::from([
+        (trusted.split_once('@').unwrap().0.to_owned(), vec!["unreadable"]),
+        (trusted, vec![]),
+        (moved(&untrusted, fixture.registry.address), vec!["untrusted", "unreadable"]),
+        (untrusted, vec!["untrusted"]),
+        (fixture.image("unknown").await, vec!["unknown"]),
+    ]);
+    let containers =
+        expected.keys().enumerate().map(|(at, it)| json!({"name": format!("c{at}"), "image": it}));
+    let mut request = pod("");
+    request["object"]["spec"]["containers"] = containers.collect();
+    assert_eq!(fixture.review("recorded/check", &request).await["allowed"], false);
+
+    let (_, record) = fixture.only_record().await;
+    let artifacts = record["artifacts"].as_array().unwrap();
+    assert_eq!(artifacts.len(), expected.len(), "{record}");
+    for (artifact, (image, rules)) in artifacts.iter().zip(expected) {
+        let refusals = artifact["refusals"].as_array().unwrap();
+        let recorded: Vec<_> = refusals.iter().map(|it| it["rule"].as_str().unwrap()).collect();
+        assert_eq!((&artifact["name"], &artifact["allowed"]), (&json!(image), &json!(rules.is_empty())));
+        assert_eq!(recorded, rules, "{image}");
+    }
 }
 
 /// The digest of `reference` in another repository.
