@@ -1,11 +1,11 @@
 /** Checks files together with their receipts. Each has its own result, whatever becomes of the others. */
 
-import { QuorateError, type Receipt } from '../src/index.js'
+import { QuorateError, type Receipt, type Status } from '../src/index.js'
 import { digestsOf } from '../src/verifier.js'
 import type { Context } from './context.js'
 import { documents } from './documents.js'
 import { type Child, fill, h, name } from './dom.js'
-import { later, notChecked } from './parts.js'
+import { later, notChecked, TONES } from './parts.js'
 import { matchCard, newestAbout, receiptCard, refusedReceipt, strayReceipt } from './receipts.js'
 import { type Checked, summarize } from './summary.js'
 import { exceptionOf, verdictCard } from './verdict.js'
@@ -89,6 +89,9 @@ export async function checkFiles(context: Context, files: File[]): Promise<Child
 
 type Result = Omit<Checked, 'file'>
 
+const refusal = (status: Status = 'unknown') =>
+  status === 'trusted' ? undefined : TONES[status] === 'bad' ? 'refused' : 'not vouched for'
+
 const unchecked = (error: unknown, file: File): Result => ({ outcome: 'unchecked', cards: [notChecked(error, name(file.name))] })
 
 async function checkFile(context: Context, file: File, receipts: Genuine[], progress: HTMLProgressElement): Promise<Result> {
@@ -107,8 +110,7 @@ async function checkFile(context: Context, file: File, receipts: Genuine[], prog
   }
   const newest = newestAbout(own, hash)
   const then = newest ? [matchCard(newest, hash, name(file.name))] : []
-  if (!context.relay && newest)
-    return { outcome: newest.recorded?.status === 'trusted' ? 'trusted by receipt' : 'refused', cards: then }
+  if (!context.relay && newest) return { outcome: refusal(newest.recorded?.status) ?? 'trusted by receipt', cards: then }
   // What holds now comes first. It is asked of the reader's ledger, whichever the receipt names.
   const now = await checkNow(context, file, hash, otherDigests).catch((error) => unchecked(error, file))
   return { ...now, cards: [...now.cards, ...then] }
@@ -117,7 +119,7 @@ async function checkFile(context: Context, file: File, receipts: Genuine[], prog
 async function checkNow(context: Context, file: File, hash: string, otherDigests: string[]): Promise<Result> {
   // Not the name alone: anybody can give one trusted file the name of another.
   const { verdict, card } = await checkIdentity(context, hash, ['the contents of ', name(file.name)], { otherDigests })
-  return { outcome: verdict.status !== 'trusted' ? 'refused' : exceptionOf(verdict) ? 'exempt' : 'trusted', cards: [card] }
+  return { outcome: refusal(verdict.status) ?? (exceptionOf(verdict) ? 'exempt' : 'trusted'), cards: [card] }
 }
 
 export async function checkIdentity(

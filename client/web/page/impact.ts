@@ -107,7 +107,7 @@ function report({ ledger, signal }: Context, impact: Report, size: number): Chil
     card(
       stopped > 0 ? 'bad' : unreadable.length > 0 || awaits_acceptance ? 'warn' : 'plain',
       affected.length > 0 ? `${count(affected.length, 'artifact')} affected, ${number(stopped)} stopped` : none,
-      others > 0 && p(`In ${count(others, 'artifact')}, it is a version that no untrust or advisory covers.`),
+      others > 0 && p(`In ${count(others, 'artifact')}, no untrust or advisory applies to it.`),
       p(
         code('quorate console'),
         ` searched ${count(Number(searched), 'SBOM')} in its verified copy of the ledger, at size ${number(size)}.`,
@@ -182,6 +182,7 @@ function confirm(ledger: string, verdict: Verdict, { findings }: Affected): Chil
     isConfirmed
       ? pill(tone, title)
       : [pill('warn', 'Not confirmed'), muted(`Its digest does not lead to every reported cause. Its status is “${title}”.`)],
+    isConfirmed && findings.length > 0 && proven.length === 0 && verdict.status !== 'trusted' && muted('For another reason.'),
     some(proven.map(describe)),
   ]
 }

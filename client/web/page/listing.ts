@@ -1,9 +1,12 @@
 /** A table that grows by a page at a time. */
 
+import { type ErrorKind, QuorateError } from '../src/index.js'
 import { button, type Child, fill, h, row, table } from './dom.js'
 import { failure } from './parts.js'
 
 export const PAGE_SIZE = 50
+/** Another attempt would fail in the same way. */
+const FINAL: ErrorKind[] = ['denied', 'input', 'not found', 'policy', 'rotated']
 
 interface Listing<P extends { items: unknown[] }> {
   label: string
@@ -45,6 +48,7 @@ export function listing<P extends { items: unknown[]; last: boolean }>(
       }
     } catch (error) {
       pages = undefined
+      last = error instanceof QuorateError && FINAL.includes(error.kind)
       fill(summary, (how.failed ?? failure)(error))
     }
     fill(more, pages ? 'Show more' : 'Try again').hidden = last

@@ -68,7 +68,11 @@ export function refusedReceipt(error: unknown, file: Child): Omit<Checked, 'file
   const why = isUnlisted
     ? ' was altered, or belongs to a ledger that this page cannot verify.'
     : ' was forged, altered or damaged.'
-  const next = advice('Do not rely on it. Ask the publisher for the receipt again.')
+  const next = advice(
+    'Do not rely on it. Ask the publisher for it again',
+    isUnlisted && ', or choose another policy under Trust',
+    '.',
+  )
   return { outcome: 'invalid receipt', cards: [card('bad', 'Verification failed', lead(file, why), reason(error), next)] }
 }
 

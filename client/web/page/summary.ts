@@ -15,6 +15,7 @@ export interface Checked {
 const OUTCOMES = {
   refused: 'bad',
   'invalid receipt': 'bad',
+  'not vouched for': 'warn',
   unchecked: 'plain',
   'unchecked receipt': 'plain',
   exempt: 'warn',
@@ -43,20 +44,21 @@ function title(checked: Checked[]): string {
   const count = (...outcomes: Outcome[]) => checked.filter(({ outcome }) => outcomes.includes(outcome)).length
   const receipts = count('invalid receipt', 'unchecked receipt', 'genuine receipt')
   const files = checked.length - receipts
-  const some = (outcome: Outcome, [one, many]: [string, string], total = '') =>
-    count(outcome) > 0 && `${count(outcome)} ${total}${count(outcome) === 1 ? one : many}`
+  const refused = count('refused', 'not vouched for')
+  const some = (number: number, [one, many]: [string, string], total = '') =>
+    number > 0 && `${number} ${total}${number === 1 ? one : many}`
   const ofFiles = `of ${files} ${files === 1 ? 'file' : 'files'} `
   const ofReceipts = files === 0 ? `of ${receipts} receipts ` : ''
   const [receipt, many] = files === 0 ? ['', ''] : ['receipt ', 'receipts ']
   const trusted =
-    files > 0 && count('refused', 'unchecked') === 0 && (files === 1 ? '1 file is trusted' : `All ${files} files are trusted`)
+    files > 0 && refused + count('unchecked') === 0 && (files === 1 ? '1 file is trusted' : `All ${files} files are trusted`)
   const clauses = [
-    some('refused', ['is not trusted', 'are not trusted'], ofFiles),
-    some('unchecked', ['could not be checked', 'could not be checked'], ofFiles),
+    some(refused, ['is not trusted', 'are not trusted'], ofFiles),
+    some(count('unchecked'), ['could not be checked', 'could not be checked'], ofFiles),
     trusted && `${trusted}${count('trusted by receipt') > 0 ? ', by receipt' : ''}`,
-    some('exempt', ['passes only by an exception', 'pass only by an exception']),
-    some('invalid receipt', [`${receipt}does not verify`, `${many}do not verify`], ofReceipts),
-    some('unchecked receipt', [`${receipt}could not be checked`, `${many}could not be checked`], ofReceipts),
+    some(count('exempt'), ['passes only by an exception', 'pass only by an exception']),
+    some(count('invalid receipt'), [`${receipt}does not verify`, `${many}do not verify`], ofReceipts),
+    some(count('unchecked receipt'), [`${receipt}could not be checked`, `${many}could not be checked`], ofReceipts),
   ]
   return clauses.filter(Boolean).join('; ') || `All ${receipts} receipts are genuine`
 }

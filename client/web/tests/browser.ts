@@ -75,7 +75,7 @@ export async function paste(page: Page, pasted: string): Promise<void> {
 
 /** Opens the disclosure of every result, once nothing is being verified. */
 export async function expand(page: Page): Promise<void> {
-  await text(page)
+  await text(page, 'body')
   for (const details of await page.locator('details.proof').all()) {
     if ((await details.getAttribute('open')) === null) await details.locator('summary').click()
     await details.locator('.stack > *').first().waitFor()

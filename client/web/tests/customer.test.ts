@@ -100,7 +100,7 @@ test('each receipt is named, and an altered one is red and comes first', () =>
       'index.tlog-proof': receipt.replace(/index (\d+)/, (_, index) => `index ${Number(index) + 1}`),
       'first-line.txt': receipt.replace('c2sp', 'c3sp'),
       'ledger.tlog-proof': receipt.replace('/default\n', '/defaulx\n'),
-      'cluster.tlog-proof': receipt.replace('ledger.example/prod/default\n', 'ledger.example/prox/default\n'),
+      'cluster.tlog-proof': receipt.replace('\nledger.example/prod/', '\nledger.example/prox/'),
     }
     for (const [name, altered] of Object.entries(alterations)) {
       assert.notEqual(altered, receipt)

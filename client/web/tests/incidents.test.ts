@@ -77,7 +77,7 @@ test('the lists come in pages, and lead to what an untrust or an advisory affect
     )
     assert.equal(await page.locator('img').count(), 0)
     await find(page, 'pkg:npm/LOG')
-    await says(page, /ACME-1.*ACME-2.*2 ranges, and there are no others.*2 artifacts affected.*In 1 artifact/s)
+    await says(page, /ACME-2.*ACME-1.*2 ranges, and there are no others.*2 artifacts affected.*In 1 artifact/s)
     await inspect(page, 'impact')
     await find(page, 'pkg:npm/log@>=')
     await says(page, /Affected artifacts\s+This cannot be used/)
@@ -111,7 +111,10 @@ test('an advisory is found in any letter case and by its alias, and a mistyped o
 test('a fixed version is outside the range, and affects nothing', () =>
   visit(url, async (page) => {
     await go(page, 'impact?subject=pkg:npm/log@1.2.0')
-    await says(page, /ACME-1.*outside the range.*No artifact is affected\s+In 1 artifact, it is a version that no/s)
+    await says(
+      page,
+      /ACME-1.*outside the range.*No artifact is affected\s+In 1 artifact, no untrust or advisory applies.*For another reason/s,
+    )
     assert.deepEqual(await tones(page, '[aria-label="Version ranges"] .pill, .verdict'), ['grey', 'grey', 'grey'])
     await find(page, 'pkg:npm/log@1.1.0')
     await says(page, /<1.2.0\s+untrusted.*1 artifact affected, 1 stopped/s)

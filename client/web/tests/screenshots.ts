@@ -44,14 +44,14 @@ test('console-check.png: three files, one of them untrusted', () =>
   visit(url, async (page) => {
     await choose(page, ...FILES)
     await says(page, /^1 of 3 files.*Untrusted.*Trusted.*Trusted/s, '#results')
-    await capture(page, 'console-check', 1130)
+    await capture(page, 'console-check', 990)
   }))
 
 test('console-impact.png: an advisory that stops one artifact, while another is exempt', () =>
   visit(url, async (page) => {
     await go(page, 'impact?subject=ACME-2027-1')
     await says(page, /2 artifacts affected, 1 stopped/)
-    await capture(page, 'console-impact', 1120)
+    await capture(page, 'console-impact', 1080)
   }))
 
 test('console-cluster.png: three healthy nodes', () =>

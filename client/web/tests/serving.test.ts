@@ -156,7 +156,7 @@ test('the reader’s own policy counts in place of the node’s', () =>
     await leaving(page, () => choose(page, 'other/client/default.policy'))
     await follow(page, 'Check')
     await choose(page, 'app.tlog-proof')
-    await says(page, /The policy does not match/)
+    await says(page, /a ledger that this page cannot verify.*the policy is for other.example.*under Trust/s)
     await follow(page, 'Trust')
     await leaving(page, () => choose(page, 'all.policy'))
     await says(page, /Given by\s+You.*3 signatures/s)
