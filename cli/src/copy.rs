@@ -8,6 +8,7 @@ use quorate_client::{CheckpointOptions, Micros};
 use quorate_context::ContextError;
 use quorate_mirror::withdrawal::Destination;
 use quorate_mirror::{Coverage, Mirror, Snapshot, Source, Target, Updated, Verified};
+use quorate_tables::History;
 
 use crate::args::{ArchiveArgs, parse_since};
 use crate::error::{CliError, Exit};
@@ -50,8 +51,12 @@ impl LocalCopy {
 
     /// An up-to-date copy of what the selected ledger records about artifacts.
     pub(crate) async fn artifacts(&self, session: &Session) -> Result<Snapshot, CliError> {
-        snapshot_of(session, Mirror::open_for_artifacts(&self.artifacts_target(session).await?).await?, None)
-            .await
+        let mut mirror = Mirror::open_for_artifacts(&self.artifacts_target(session).await?).await?;
+        mirror.check_for_loss(&session.client, &session.ledger_name).await?;
+        let bar = session.output.progress_bar("copying", 0);
+        let snapshot = mirror.snapshot(&session.ledger, &|size, goal| show_progress(&bar, size, goal)).await;
+        bar.finish_and_clear();
+        Ok(snapshot.inspect(|it| warn_of_erased(session, &it.updated))?)
     }
 
     /// Where that copy is.
@@ -145,22 +150,17 @@ pub(crate) async fn update(
     updated
 }
 
-pub(crate) async fn snapshot_of(
+/// Updates the copy of all values, and the captured tables that are derived from it.
+pub(crate) async fn history(
     session: &Session,
     mut mirror: Mirror,
-    source: Option<&mut Source>,
-) -> Result<Snapshot, CliError> {
+    source: Source,
+) -> Result<History, CliError> {
     mirror.check_for_loss(&session.client, &session.ledger_name).await?;
     let bar = session.output.progress_bar("copying", 0);
-    let progress = |size, goal| show_progress(&bar, size, goal);
-    let snapshot = match source {
-        Some(source) => mirror.snapshot_trail(source, &progress).await,
-        None => mirror.snapshot(&session.ledger, &progress).await,
-    };
+    let history = History::open(mirror, source, &|size, goal| show_progress(&bar, size, goal)).await;
     bar.finish_and_clear();
-    let snapshot = snapshot?;
-    warn_of_erased(session, &snapshot.updated);
-    Ok(snapshot)
+    Ok(history.inspect(|it| warn_of_erased(session, &it.updated))?)
 }
 
 fn show_progress(bar: &ProgressBar, size: u64, goal: u64) {

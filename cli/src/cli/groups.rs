@@ -12,7 +12,7 @@ use crate::commands::{
     completions, console, context, delete, doctor, erase, events, evidence, explain, export, gate, gateway,
     get, hardening, health, history, impact, import, init, inspect, ledger, list, login, manual, member,
     metrics, mirror, notarize, notary, options, plan, policy, put, release, retract, scan, signer, sigstore,
-    sql, status, trail, tx, untrust, verify, watch, where_used,
+    sql, status, table, trail, tx, untrust, verify, watch, where_used,
 };
 #[cfg(feature = "server")]
 use crate::commands::{dev, join, recover, server};
@@ -122,6 +122,8 @@ group! {
         Mirror(mirror::Args) => mirror::run,
         #[command(subcommand)]
         Trail(trail::Command) => trail::run,
+        #[command(subcommand)]
+        Table(table::Command) => table::run,
     }
 }
 

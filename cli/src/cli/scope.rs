@@ -68,6 +68,8 @@ pub(super) const USES: &[Uses] = &[
         "release list", "sql", "watch",
     ]),
     client(&[LEDGER], &["access add", "access grant", "access revoke", "console", "gate apt", "gate packages"]),
+    client(&[LEDGER], &["table export", "table history", "table verify"]),
+    client(&[LEDGER, AUTHOR], &["table accept", "table capture", "table erase"]),
     client(&[LEDGER, SINGLE, AUTHOR], &["erase", "tx"]),
     client(&[LEDGER, AUTHOR], &[
         "append", "delete", "import csv", "import immudb", "import jsonl", "import qldb", "put",

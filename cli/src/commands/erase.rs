@@ -147,15 +147,15 @@ async fn erase_in_ledger(
 const RESUME: &str = "repeat the command to erase the rest";
 
 /// A plan, with the ledgers that it was made for.
-struct Erasure<'a> {
-    session: &'a Session,
-    scope: &'a Scope,
-    plan: &'a TrailPlan,
+pub(super) struct Erasure<'a> {
+    pub(super) session: &'a Session,
+    pub(super) scope: &'a Scope,
+    pub(super) plan: &'a TrailPlan,
 }
 
 impl Erasure<'_> {
     /// Erases the values, and then removes those of rotated ledgers from their archives, including any that an earlier run left there.
-    async fn apply(&self, access: &Archives) -> Result<Exit, CliError> {
+    pub(super) async fn apply(&self, access: &Archives) -> Result<Exit, CliError> {
         let output = self.session.output;
         let rotated = self.execute().await?.rotated;
         let spinner = output.spinner().with_message("rewriting archives");
@@ -215,7 +215,7 @@ impl Erasure<'_> {
     }
 
     /// `archives` is `None` in a dry run.
-    fn report(&self, archives: Option<ArchiveErasures>) -> Result<Exit, CliError> {
+    pub(super) fn report(&self, archives: Option<ArchiveErasures>) -> Result<Exit, CliError> {
         let report = self.plan.report(archives);
         self.session.output.result("erasure", &about("ledger", &self.session.ledger_name, &report), |_| {
             let summary = match (self.plan.count(), report.dry_run) {
@@ -256,7 +256,7 @@ impl Erasure<'_> {
 #[derive(Debug, clap::Args)]
 #[group(id = "archives")]
 #[command(next_help_heading = "Archives of a trail")]
-struct ArchiveArgs {
+pub(super) struct ArchiveArgs {
     /// Use the archives under this directory or s3://BUCKET/PREFIX instead of those at the recorded locations
     #[arg(long, value_name = "LOCATION")]
     archive: Option<Location>,
@@ -269,7 +269,7 @@ struct ArchiveArgs {
 }
 
 impl ArchiveArgs {
-    fn read(&self) -> Result<Archives, CliError> {
+    pub(super) fn read(&self) -> Result<Archives, CliError> {
         let identities = self.identities.read()?;
         Ok(Archives { identities, recipients: self.recipients.read()?, location: self.archive.clone() })
     }
@@ -507,7 +507,7 @@ fn require_intended(plan: &TrailPlan, args: &BulkArgs) -> Result<(), CliError> {
     }
 }
 
-fn ask(erasure: &Erasure<'_>, given: Option<&str>) -> Result<(), CliError> {
+pub(super) fn ask(erasure: &Erasure<'_>, given: Option<&str>) -> Result<(), CliError> {
     let ledger = &erasure.session.ledger_name;
     let what = erasure.describe();
     let typed = match given {

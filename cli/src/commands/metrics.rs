@@ -6,7 +6,7 @@ use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::output::{Table, json};
 
-/// List the metrics that nodes, auditors, gateways and backups of this release export
+/// List the metrics that nodes, auditors, gateways, backups and captures of this release export
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 This command does not contact a cluster. Each node serves the metric values in Prometheus format at
@@ -27,6 +27,7 @@ pub(crate) fn run(global: &Global, _: &Args) -> Result<Exit, CliError> {
     let all = quorate_runtime::metric_table::metric_list()
         .chain(quorate_audit::http::metric_list())
         .chain(quorate_admin::backup::METRICS)
+        .chain(quorate_tables::METRICS)
         .chain(quorate_gateway::METRICS);
     let mut metrics: Vec<Metric> = all.map(|[name, r#type, help]| Metric { name, r#type, help }).collect();
     metrics.sort_by_key(|metric| metric.name);

@@ -66,6 +66,7 @@ pub(crate) mod signer;
 pub(crate) mod sigstore;
 pub(crate) mod sql;
 pub(crate) mod status;
+pub(crate) mod table;
 pub(crate) mod trail;
 pub(crate) mod tx;
 pub(crate) mod untrust;

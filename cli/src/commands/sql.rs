@@ -4,10 +4,11 @@ mod results;
 
 use std::io::Read as _;
 
+use quorate_client::Micros;
 use quorate_mirror::{Cell, Error, Mirror, Source, Target, Verified};
 
 pub(super) use self::results::csv_line;
-use crate::args::{ArchiveArgs, Global, OutputFormat};
+use crate::args::{ArchiveArgs, Global, OutputFormat, parse_at};
 use crate::copy::{self, LocalCopy, SourceArgs};
 use crate::error::{CliError, Exit};
 use crate::output::text;
@@ -28,11 +29,13 @@ the column ledger (docs/sql.md lists all of them):
   components      artifact, artifact_name, artifact_recorded_status, name, version, purl, sha256
   attestations    subject, predicate_type, format, document, log_index, time, author
 
-The last three show what was recorded, which is not a verdict: `quorate list` shows that.
+The last three show what was recorded, which is not a verdict: `quorate list` shows that. Tables that
+`quorate table capture` records appear under their own names and columns.
 
   quorate sql \"SELECT time, value FROM events WHERE CAST(json ->> 'user' AS TEXT) = ?\" --param alice
   quorate sql \"CREATE INDEX by_user ON operations (CAST(json ->> 'user' AS TEXT), time)\"
   quorate sql -o csv 'SELECT * FROM current_values' > values.csv
+  quorate sql --at 2026-03-31 'SELECT sum(balance) FROM accounts'
   quorate sql --verify")]
 pub(crate) struct Args {
     /// A query in SQLite's dialect, CREATE INDEX or DROP INDEX; - reads it from stdin
@@ -46,6 +49,11 @@ pub(crate) struct Args {
     /// Bind every --param as text
     #[arg(long, requires = "parameters")]
     text_params: bool,
+
+    /// Query what was certified at this time: 2026-12-01T09:30:00+01:00, 2026-12-01 for the end of that day in UTC, or 7d for seven
+    /// days ago
+    #[arg(long, value_name = "TIME", value_parser = parse_at, requires = "statement")]
+    at: Option<Micros>,
 
     /// Recompute the whole copy first, to show that no row was changed, added or removed
     #[arg(long)]
@@ -81,7 +89,16 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             return copy::show_verified(session, &update_and_verify(session, &target, &mut source).await?);
         };
         let mut mirror = Mirror::open(&target).await?;
-        let is_query = mirror.prepare(statement).await?;
+        let is_query = match mirror.prepare(statement).await {
+            // The views of captured tables exist only after the update.
+            Err(Error::Statement(why))
+                if why.starts_with("no such table")
+                    && !matches!(quorate_tables::has_capture(&source.trail).await, Ok(false)) =>
+            {
+                true
+            }
+            prepared => prepared?,
+        };
         if args.verify {
             session.output.hint(&copy::describe(&update_and_verify(session, &target, &mut source).await?));
         }
@@ -89,7 +106,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             session.output.hint("the copy's indexes were changed");
             return Ok(Exit::Done);
         }
-        let mut snapshot = copy::snapshot_of(session, mirror, Some(&mut source)).await?;
+        let (mut snapshot, qualified) =
+            copy::history(session, mirror, source).await?.into_snapshot(args.at).await?;
+        warn_of_short_names(session, statement, &qualified);
         let not_json = snapshot.events_not_json().await?;
         let updated = &snapshot.updated;
         let count = snapshot.query(statement, &parameters, |columns, rows| {
@@ -108,6 +127,19 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         ));
         Ok(Exit::Done)
     })
+}
+
+/// The short name of such a table means one of the copy's own views, or a table in another schema.
+fn warn_of_short_names(session: &Session, statement: &str, qualified: &[String]) {
+    let mentions = |name: &str| statement.to_lowercase().contains(&name.to_lowercase());
+    for name in qualified
+        .iter()
+        .filter(|name| !mentions(name) && name.split_once('.').is_some_and(|it| mentions(it.1)))
+    {
+        session.output.warn(&text::line(&format!(
+            "to query the captured table {name}, write its whole name in double quotes"
+        )));
+    }
 }
 
 fn report_not_json(session: &Session, statement: &str, count: u64) {
@@ -155,7 +187,9 @@ async fn update_and_verify(
         }
         updated => updated,
     };
-    let verified = copy::verify(session, &mut Mirror::open(target).await?, source).await?;
+    let mut mirror = Mirror::open(target).await?;
+    let verified = copy::verify(session, &mut mirror, source).await?;
+    mirror.drop_derived().await?;
     copy::warn_of_erased(session, &updated?);
     Ok(verified)
 }

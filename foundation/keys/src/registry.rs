@@ -52,6 +52,9 @@ families! {
     IMPORT: "_import/" "SOURCE", "import", Protected("the import loses its cursor, and cannot resume");
     EVENT: "events/" "STREAM/ID", "events", Routine;
     EVENT_POSITION: "events.positions/" "STREAM/FILE", "events", Protected("the append loses its position, and cannot resume");
+    TABLE_ROW: "_tables/row/" "UNIT/NUMBER/KIND/TABLE", "tables", Protected("a finding, unless `quorate table erase` erased it");
+    TABLE_LOG: "_tables/log/" "BATCH", "tables", Protected("the history of the captured tables has a gap");
+    TABLE_DECISION: "_privileged/tables/decision/" "NUMBER", "tables", Protected("what it accepted or erased is a finding again");
     TRAIL_LINK: "trail/previous" "", "trail", Protected("the ledger no longer commits to its predecessor");
     TRAIL_ROTATED: "trail/rotated/" "LEDGER", "trail", Protected("none, because only the key counts");
     TRAIL_ERASED: "trail/erased/" "KEY/LEDGER/INDEX/POSITION/DIGEST", "trail", Protected("that value of a rotated ledger counts as erased");

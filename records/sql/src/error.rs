@@ -30,6 +30,14 @@ pub enum Error {
         /// What may help.
         advice: Option<String>,
     },
+    /// PostgreSQL reported an error on a replication connection.
+    #[error("PostgreSQL: {message}")]
+    Replication {
+        /// Its SQLSTATE, or nothing if the login was refused here.
+        code: String,
+        /// What it said.
+        message: String,
+    },
     /// A host of PostgreSQL has no address, or did not accept a session in time.
     #[error("PostgreSQL: {0}")]
     Unreachable(String),
@@ -115,22 +123,32 @@ impl Error {
         }
     }
 
+    /// The SQLSTATE that PostgreSQL reported.
+    #[must_use]
+    pub fn sql_state(&self) -> Option<&str> {
+        match self {
+            Self::Postgres(error) | Self::Connect { source: error, .. } => error.code().map(|it| it.code()),
+            Self::Replication { code, .. } => Some(code),
+            _ => None,
+        }
+    }
+
     /// Whether the error is an outage of the cluster or of PostgreSQL, after which a mirror can connect again.
     #[must_use]
     pub fn is_outage(&self) -> bool {
         // Connection exceptions, transaction rollbacks, insufficient resources and operator interventions. The last is a write to
         // a standby, which has the database's address during a failover.
         const TRANSIENT_CLASSES: [&str; 5] = ["08", "40", "53", "57", "25006"];
+        if let Some(state) = self.sql_state() {
+            return TRANSIENT_CLASSES.iter().any(|class| state.starts_with(class));
+        }
         match self {
             Self::Client(error) => matches!(error, quorate_client::Error::Unavailable { .. }),
             Self::Unreachable(_) => true,
-            Self::Postgres(error) | Self::Connect { source: error, .. } => match error.code() {
-                Some(state) => TRANSIENT_CLASSES.iter().any(|class| state.code().starts_with(class)),
-                None => {
-                    let cause = std::error::Error::source(error);
-                    error.is_closed() || cause.is_some_and(|cause| cause.is::<std::io::Error>())
-                }
-            },
+            Self::Postgres(error) | Self::Connect { source: error, .. } => {
+                let cause = std::error::Error::source(error);
+                error.is_closed() || cause.is_some_and(|cause| cause.is::<std::io::Error>())
+            }
             _ => false,
         }
     }
@@ -175,7 +193,7 @@ impl Diagnose for Error {
                 .advise(format!("`quorate audit --values` checks the replicas; afterwards, {REBUILD}")),
             Self::Sqlite(_) => Kind::Failed.advise(format!("if the file is damaged, {REBUILD}")),
             Self::Unreachable(_) => Kind::Unavailable.advise("check the URL with psql"),
-            Self::Postgres(_) | Self::Connect { .. } => {
+            Self::Postgres(_) | Self::Connect { .. } | Self::Replication { .. } => {
                 let kind = if self.is_outage() { Kind::Unavailable } else { Kind::Failed };
                 kind.advise(match self {
         Self::Connect { advice: Some(advice), .. } => advice.as_str(),

@@ -43,7 +43,7 @@ mod where_used;
 pub mod withdrawal;
 
 pub use cell::Cell;
-pub use database::Server;
+pub use database::{Replication, Server, drop_derived};
 pub use error::Error;
 pub use impact::{
     Affected, AffectedRelease, Cause, Container, Effect, Exemption, Finding, Impact, ImpactReport, ListedIn,

@@ -1,5 +1,7 @@
 //! The tables, indexes and views of a copy.
 
+use quorate_base::time::rfc3339;
+use quorate_client::Micros;
 use quorate_core::mark::Stamp;
 
 /// The format of the tables. It must change with anything that changes a derived row, such as a parser that finds more components
@@ -180,6 +182,26 @@ pub(crate) fn in_ledgers(ledgers: &[impl AsRef<str>]) -> String {
     format!("ledger || '' IN ({})", names.join(", "))
 }
 
+/// The statements that replace the tables and views of an SQLite copy, for one connection, with what these ledgers held at a time.
+pub(crate) fn as_of(time: Micros, ledgers: &[impl AsRef<str>]) -> String {
+    let (time, selected) = (format!("'{}'", rfc3339(time)), in_ledgers(ledgers));
+    let superseded = format!(
+        "(SELECT l.log_index FROM main.log AS l WHERE l.ledger = o.ledger AND l.log_index = o.superseded_at AND l.time <= {time}) \
+         AS superseded_at"
+    );
+    let columns = OPERATIONS.column_list().replace("superseded_at", &superseded);
+    let tables = [
+        (LEDGERS.name, format!("SELECT * FROM main.copy_ledgers WHERE {selected}")),
+        (LOG.name, format!("SELECT * FROM main.log WHERE {selected} AND time <= {time}")),
+        (
+            OPERATIONS.name,
+            format!("SELECT {columns}, json FROM main.operations AS o WHERE {selected} AND time <= {time}"),
+        ),
+    ];
+    let views = tables.into_iter().chain(Dialect::Sqlite.views_at(Format::CURRENT, &time));
+    views.map(|(name, query)| format!("CREATE TEMPORARY VIEW {name} AS {query};")).collect()
+}
+
 /// The tables, without those of the index.
 pub(crate) const TABLES: [Table; 6] = [STATUS, LOG, OPERATIONS, DOCUMENTS, SBOM_COMPONENTS, LEDGERS];
 
@@ -321,10 +343,16 @@ impl Dialect {
 
     /// The name and the query of each view. A view uses only those before it.
     pub(crate) fn views(self, format: Format) -> [(&'static str, String); 7] {
-        let (now, cast) = match self {
-            Self::Sqlite => ("strftime('%Y-%m-%dT%H:%M:%fZ', 'now')", ""),
-            Self::Postgres => ("now()", "::jsonb"),
+        let now = match self {
+            Self::Sqlite => "strftime('%Y-%m-%dT%H:%M:%fZ', 'now')",
+            Self::Postgres => "now()",
         };
+        self.views_at(format, now)
+    }
+
+    /// `now` is the expression for the time by which values have expired.
+    fn views_at(self, format: Format, now: &str) -> [(&'static str, String); 7] {
+        let cast = if self == Self::Postgres { "::jsonb" } else { "" };
         let written = "key, revision, log_index, position, time, author";
         let contents =
             format!("value, json, content_type, attributes{cast} AS attributes, key_bytes, value_bytes");

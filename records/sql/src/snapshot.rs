@@ -1,13 +1,14 @@
 //! Runs users' statements on an SQLite copy.
 
-use quorate_client::{CheckpointOptions, Client, Ledger};
+use quorate_base::time::clock;
+use quorate_client::{CheckpointOptions, Client, Ledger, Micros};
 use rusqlite::{Connection, params_from_iter};
 
 use crate::cell::Cell;
-use crate::database::{Database, Sqlite};
+use crate::database::{Database, Sqlite, drop_derived};
 use crate::error::Error;
 use crate::mirror::Mirror;
-use crate::schema::{Format, IS_NOT_JSON, LEDGERS, LOG, OPERATIONS, in_ledgers};
+use crate::schema::{Format, IS_NOT_JSON, LEDGERS, LOG, OPERATIONS, as_of, in_ledgers};
 use crate::source::Source;
 use crate::status::Inventory;
 use crate::update::Updated;
@@ -48,8 +49,69 @@ impl Mirror {
         let updated = Box::pin(self.update_locked(source, progress)).await?;
         self.database.begin_read().await?;
         self.database.unlock().await?;
+        self.into_snapshot(source, updated, None).await
+    }
+
+    /// Updates an SQLite copy, and holds it at the resulting checkpoint until the next call. In between, while no other process can
+    /// update it, `derive` gets the names of the selected ledgers, and can write tables whose names begin with `derived_`. An erasure
+    /// drops those.
+    ///
+    /// # Errors
+    /// As [`Mirror::update`], and those of `derive`.
+    pub async fn hold<T, E: From<Error>>(
+        &mut self,
+        source: &mut Source,
+        progress: &dyn Fn(u64, u64),
+        derive: impl FnOnce(&Connection, &[String]) -> Result<T, E>,
+    ) -> Result<(Updated, T), E> {
+        if !self.sqlite()?.is_autocommit() {
+            self.database.run("COMMIT").await?;
+        }
+        self.database.lock().await?;
+        let updated = Box::pin(self.update_locked(source, progress)).await?;
+        let derived = derive(self.sqlite()?, &updated.coverage.ledgers)?;
+        self.database.begin_read().await?;
+        self.database.unlock().await?;
+        Ok((updated, derived))
+    }
+
+    /// The connection to an SQLite copy.
+    ///
+    /// # Errors
+    /// [`Error::Settings`] for PostgreSQL.
+    pub fn sqlite(&self) -> Result<&Connection, Error> {
+        connection(&self.database)
+    }
+
+    /// Drops the derived tables of an SQLite copy, which [`Mirror::verify`] does not cover.
+    ///
+    /// # Errors
+    /// [`Error`] if the database fails.
+    pub async fn drop_derived(&mut self) -> Result<(), Error> {
+        self.database.lock().await?;
+        drop_derived(self.sqlite()?)?;
+        self.database.unlock().await
+    }
+
+    /// Opens a copy that is [held](Mirror::hold) for queries. With a time, they see only what was committed until then.
+    ///
+    /// # Errors
+    /// [`Error`] if the database fails.
+    pub async fn into_snapshot(
+        mut self,
+        source: &Source,
+        updated: Updated,
+        time: Option<Micros>,
+    ) -> Result<Snapshot, Error> {
         let selected = &updated.coverage.ledgers;
-        if Inventory::read(&mut self.database).await?.ledgers.keys().any(|name| !selected.contains(name)) {
+        if let Some(time) = time {
+            self.database.run(&as_of(time.min(clock::now()), selected)).await?;
+        } else if Inventory::read(&mut self.database)
+            .await?
+            .ledgers
+            .keys()
+            .any(|name| !selected.contains(name))
+        {
             let views = self.database.dialect().views(Format::CURRENT).map(|(name, _)| name);
             for name in [LEDGERS.name, LOG.name, OPERATIONS.name].into_iter().chain(views) {
                 self.database.shadow(name, "*", &in_ledgers(selected)).await?;
@@ -69,13 +131,12 @@ impl Mirror {
         let words: Vec<_> = statement.split_whitespace().take(2).map(str::to_ascii_uppercase).collect();
         let changes_index = words == ["CREATE", "INDEX"] || words == ["DROP", "INDEX"];
         let connection = connection(&self.database)?;
-        if changes_index {
-            connection.execute(statement, []).map_err(invalid)?;
-        } else {
-            prepare_query(connection, statement)?;
-        }
+        let result = match changes_index {
+            true => connection.execute(statement, []).map(drop).map_err(invalid),
+            false => prepare_query(connection, statement).map(drop),
+        };
         self.database.unlock().await?;
-        Ok(!changes_index)
+        result.map(|()| !changes_index)
     }
 }
 

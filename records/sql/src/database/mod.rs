@@ -5,9 +5,10 @@ mod postgres;
 mod postgres_catalog;
 mod sqlite;
 
-pub use libpq::Server;
+pub use libpq::{Replication, Server};
 pub(crate) use postgres::Postgres;
 pub(crate) use sqlite::Sqlite;
+pub use sqlite::drop_derived;
 
 use crate::cell::Cell;
 use crate::error::Error;

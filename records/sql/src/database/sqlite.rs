@@ -115,6 +115,7 @@ impl Sqlite {
     /// `secure_delete` overwrites a cleared value, but not the stale copies that splitting a page leaves behind. Only rewriting
     /// the file removes those.
     pub(super) fn purge(&self) -> Result<bool, Error> {
+        drop_derived(&self.connection)?;
         let truncate_log = || {
             let busy =
                 self.connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get::<_, bool>(0));
@@ -196,6 +197,19 @@ impl Sqlite {
             problem => Err(Error::Modified(problem)),
         }
     }
+}
+
+/// Drops the tables whose names begin with `derived_`, in which [applications](crate::Mirror::hold) cache what they compute from a copy.
+///
+/// # Errors
+/// [`Error::Sqlite`].
+pub fn drop_derived(connection: &Connection) -> Result<(), Error> {
+    let query = r#"SELECT group_concat(format('DROP %s main."%w";', type, name), '') FROM sqlite_schema
+        WHERE type IN ('table', 'view') AND lower(name) GLOB 'derived_*'"#;
+    let Some(statements) = connection.query_row(query, [], |row| row.get::<_, Option<String>>(0))? else {
+        return Ok(());
+    };
+    Ok(connection.execute_batch(&format!("SAVEPOINT derived; {statements} RELEASE derived"))?)
 }
 
 impl ToSql for Cell {

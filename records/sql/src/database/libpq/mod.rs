@@ -5,10 +5,12 @@
 //! gets a password. A setting that asks for a protection that is not implemented here is an error.
 
 mod passfile;
+mod replication;
 mod server;
 mod settings;
 mod tls;
 mod url;
 mod verifier;
 
+pub use replication::Replication;
 pub use server::Server;

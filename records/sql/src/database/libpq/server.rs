@@ -13,6 +13,7 @@ use tokio_postgres::{Client, Config};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::passfile;
+use super::replication::{Replication, Route};
 use super::settings::{Environment, Settings, invalid};
 use super::tls::{Mode, Tls};
 use crate::error::Error;
@@ -86,8 +87,37 @@ impl Server {
         Ok(Self { settings, tls, common, hosts })
     }
 
-    /// Connects to the first host that is available. As in libpq, a host that refuses the login ends the search.
-    pub(crate) async fn connect(&self) -> Result<Client, Error> {
+    /// Sets the name that `pg_stat_activity` shows, unless the user has chosen one.
+    #[must_use]
+    pub fn named(mut self, name: &str) -> Self {
+        if self.settings.get("application_name").is_none() {
+            self.common.application_name(name);
+        }
+        self
+    }
+
+    /// Connects to the first host that is available.
+    ///
+    /// # Errors
+    /// [`Error`]. As in libpq, a host that refuses the login ends the search.
+    pub async fn connect(&self) -> Result<Client, Error> {
+        Ok(self.find().await?.0)
+    }
+
+    /// Connects to the same host for logical replication.
+    ///
+    /// # Errors
+    /// As [`Server::connect`].
+    pub async fn connect_for_replication(&self) -> Result<Replication, Error> {
+        let (_, route) = self.find().await?;
+        let limit = route.config.get_connect_timeout().copied().unwrap_or(Duration::MAX);
+        let connected = tokio::time::timeout(limit, Replication::connect(&route)).await;
+        connected.map_err(|_| {
+            Error::Unreachable(format!("{} did not accept a replication connection in time", route.name))
+        })?
+    }
+
+    async fn find(&self) -> Result<(Client, Route), Error> {
         let mut failures = Vec::new();
         for host in self.in_order(self.hosts.iter().collect()) {
             let addresses = host.resolve().await.unwrap_or_else(|error| {
@@ -113,7 +143,7 @@ impl Server {
     }
 
     /// With `prefer`, libpq tries again without TLS if the handshake fails, or if `pg_hba.conf` admits the user only without it.
-    async fn negotiate(&self, host: &Host, address: Option<IpAddr>) -> Result<Client, Error> {
+    async fn negotiate(&self, host: &Host, address: Option<IpAddr>) -> Result<(Client, Route), Error> {
         let may_decline = host.mode == Mode::Prefer && self.settings.get("sslnegotiation") != Some("direct");
         match self.attempt(host, address, host.mode).await {
             Err(first) if may_decline && refuses_tls(&first) => {
@@ -124,7 +154,12 @@ impl Server {
         }
     }
 
-    async fn attempt(&self, host: &Host, address: Option<IpAddr>, mode: Mode) -> Result<Client, Error> {
+    async fn attempt(
+        &self,
+        host: &Host,
+        address: Option<IpAddr>,
+        mode: Mode,
+    ) -> Result<(Client, Route), Error> {
         let mut config = self.common.clone();
         config.host(&host.name).port(host.port).ssl_mode(match mode {
             Mode::Disable => SslMode::Disable,
@@ -138,10 +173,12 @@ impl Server {
         if let Ok(Some(password)) = &password {
             config.password(password);
         }
-        let tls = MakeRustlsConnect::new(self.tls.config(&self.settings, mode)?);
+        let tls = self.tls.config(&self.settings, mode)?;
         // The driver applies the limit only to TCP, but the kernel of a frozen server still accepts connections.
         let limit = config.get_connect_timeout().copied().unwrap_or(Duration::MAX);
-        let Ok(connected) = tokio::time::timeout(limit, config.connect(tls)).await else {
+        let Ok(connected) =
+            tokio::time::timeout(limit, config.connect(MakeRustlsConnect::new(tls.clone()))).await
+        else {
             let (name, port, seconds) = (&host.name, host.port, limit.as_secs());
             return Err(Error::Unreachable(format!("{name}:{port} did not respond within {seconds} s")));
         };
@@ -149,7 +186,7 @@ impl Server {
             Ok((client, connection)) => {
                 // If the connection fails, so does the client's next call.
                 tokio::spawn(connection);
-                Ok(client)
+                Ok((client, Route { config, tls, name: host.name.clone(), address, port: host.port }))
             }
             Err(source) => {
                 let advice = if mode >= Mode::Require && is_about_tls(&source) {
