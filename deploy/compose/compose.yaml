@@ -130,6 +130,28 @@ services:
       - { type: volume, source: cluster, target: /etc/quorate, read_only: true, volume: { subpath: cluster/client } }
       - backup:/var/lib/quorate
 
+  # Captures tables of a PostgreSQL database that runs elsewhere: docker compose --profile capture up
+  capture:
+    <<: *common
+    profiles: [capture]
+    restart: unless-stopped
+    depends_on:
+      init:
+        condition: service_completed_successfully
+    command: table capture --listen 0.0.0.0:7460 ${CAPTURE_OPTIONS:-}
+    environment:
+      <<: *client-settings
+      QUORATE_API_KEY: ${CAPTURE_API_KEY:-}
+      PGPASSWORD: ${CAPTURE_PASSWORD:-}
+    ports: ["127.0.0.1:7460:7460"]
+    healthcheck:
+      <<: *health
+      test: [CMD, /usr/bin/quorate, health, --http, "127.0.0.1:7460"]
+    volumes:
+      # Only the public files, because the client's key could also accept what the capture reports.
+      - { type: volume, source: cluster, target: /etc/quorate, read_only: true, volume: { subpath: cluster/gateway } }
+      - capture-trust:/var/lib/quorate
+
 volumes:
   cluster:
   data-1:
@@ -138,3 +160,4 @@ volumes:
   trust:
   gateway-trust:
   backup:
+  capture-trust:

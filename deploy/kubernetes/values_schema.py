@@ -109,6 +109,19 @@ def values() -> Schema:
         volumeMounts=objects,
         **placed,
     )
+    capture = fields(
+        "enabled",
+        enabled=SWITCH,
+        url={"type": "string", "pattern": "^$|^postgres(ql)?://"},
+        passwordSecretName=TEXT,
+        ledger=NAME,
+        apiKeySecretName=TEXT,
+        tables=array(NAME),
+        appendOnly=array(NAME),
+        exclude=array(NAME),
+        alterTables=SWITCH,
+        **placed,
+    )
     chart = fields(
         "mode",
         "cluster",
@@ -118,6 +131,7 @@ def values() -> Schema:
         gateway=fields("enabled", **gateway | {"enabled": SWITCH, "tlsSecretName": TEXT}),
         operator=operator,
         admission=admission,
+        capture=capture,
         monitoring=monitoring(),
         enabled=SWITCH | {"description": "The condition of a parent chart."},
         strictValues=SWITCH | {"description": "It has no effect, because values are always checked."},

@@ -16,6 +16,10 @@ scrape_configs:
   - job_name: quorate-backup
     static_configs:
       - targets: ["backup.example:7470"]
+  # Optional.
+  - job_name: quorate-capture
+    static_configs:
+      - targets: ["capture.example:7460"]
   # Optional. Add `scheme: https` if the gateways use TLS.
   - job_name: quorate-gateway
     static_configs:

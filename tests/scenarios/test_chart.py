@@ -16,6 +16,7 @@ operator: {version: "1.10", replicas: "1"}
 """
 ADMISSION = "mode: statefulset, admission: {enabled: true, apiKeySecretName: a, gates: {a: b}"
 SCRAPED = "monitoring: {podMonitor: {enabled: true}}"
+CAPTURE = "mode: statefulset, capture: {enabled: true, apiKeySecretName: a"
 # Values, and what the error must name.
 REFUSED = {
     "{cluster: {origin: a, version: 1.10}}": "version",
@@ -43,6 +44,13 @@ REFUSED = {
         "set monitoring.podMonitor.tlsConfig"
     ),
     "{mode: none, monitoring: {podMonitor: {tlsConfig: {insecureSkipVerify: true}}}}": "insecureSkipVerify",
+    "{mode: none, capture: {enabled: true, url: 'postgres://a', tables: [a], apiKeySecretName: a}}": "needs nodes",
+    "{mode: statefulset, capture: {enabled: true, url: 'postgres://a', tables: [a]}}": "set capture.apiKeySecretName",
+    f"{{{CAPTURE}, tables: [a]}}}}": "set capture.url",
+    f"{{{CAPTURE}, url: 'postgres://a'}}}}": "at least one table",
+    f"{{{CAPTURE}, url: 'postgres://a', tables: [a], excluded: [a.b]}}}}": "excluded",
+    f"{{{CAPTURE}, url: 'postgres://a:secret@b/c', tables: [a]}}}}": "capture.url contains a password",
+    f"{{{CAPTURE}, url: 'postgres://b/c?password=secret', tables: [a]}}}}": "capture.url contains a password",
 }
 
 
@@ -67,6 +75,36 @@ def test_correct_values_take_effect(tmp_path: Path) -> None:
     operator = objects["Deployment/books-operator"]["spec"]
     assert operator["template"]["spec"]["containers"][0]["image"] == "registry.example/quorate-operator:1.10"
     assert operator["replicas"] == 1
+
+
+@pytest.mark.parametrize(("mode", "nodes"), [("operator", 1), ("statefulset", 3)])
+def test_the_capture_gets_names_as_data_and_is_scraped(tmp_path: Path, mode: str, nodes: int) -> None:
+    capture = {
+        "enabled": True,
+        "url": "postgresql://capture@db:5432/shop",
+        "passwordSecretName": "database",
+        "apiKeySecretName": "key",
+        "ledger": "shop",
+        "tables": ["users", '"a: b; $(PGPASSWORD)"'],
+        "appendOnly": ["log"],
+        "exclude": ["users.hash"],
+        "alterTables": True,
+    }
+    values = {"mode": mode, "cluster": {"origin": "a"}, "capture": capture} | yaml.safe_load(SCRAPED)
+    documents = yaml.safe_load_all(template(tmp_path, yaml.safe_dump(values)).stdout)
+    specs = {it["kind"]: it["spec"] for it in documents if it and it["metadata"]["name"] == "books-capture"}
+    assert (specs["Deployment"]["replicas"], specs["Deployment"]["strategy"]) == (1, {"type": "Recreate"})
+    pod = specs["Deployment"]["template"]
+    (container,) = pod["spec"]["containers"]
+    assert container["args"][0].count("https://") == nodes
+    assert container["args"][4:] == [
+        *["--ledger=shop", "--append-only=log", "--exclude=users.hash", "--alter-tables"],
+        *["--", capture["url"], "users", '"a: b; $$(PGPASSWORD)"'],
+    ]
+    password = {"name": "PGPASSWORD", "valueFrom": {"secretKeyRef": {"name": "database", "key": "password"}}}
+    assert password in container["env"]
+    assert specs["PodMonitor"]["selector"]["matchLabels"] == pod["metadata"]["labels"]
+    assert specs["PodMonitor"]["podMetricsEndpoints"][0]["port"] == container["ports"][0]["name"]
 
 
 # The manual of 0.3.0 recommends the first, and its values.yaml has the second.

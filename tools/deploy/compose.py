@@ -52,6 +52,16 @@ def check_gateway(service, probe):
         fail("gateway: it sees more than the public files")
 
 
+def check_capture(service: dict, probe: list[str]) -> None:
+    """The capture is optional, probes the port that it serves, and sees no key that could accept its findings."""
+    if service.get("profiles") != ["capture"] or service["ports"] != ["127.0.0.1:7460:7460"]:
+        fail("capture: it starts by default, or is open to others")
+    if service["healthcheck"]["test"] != ["CMD", *probe[:-1], "127.0.0.1:7460"] or "--listen 0.0.0.0:7460" not in service["command"]:
+        fail("capture: its health check cannot succeed")
+    if [v["volume"]["subpath"] for v in service["volumes"] if isinstance(v, dict)] != ["cluster/gateway"]:
+        fail("capture: it sees more than the public files")
+
+
 def main(compose_path, containerfile_path):
     """Checks the file."""
     with open(compose_path, encoding="utf-8") as file:
@@ -67,6 +77,7 @@ def main(compose_path, containerfile_path):
     for name, service in services.items():
         check_everyone(name, service)
     check_gateway(services["gateway"], probe)
+    check_capture(services["capture"], probe)
     data = [volume for name in nodes for volume in check_node(name, services[name], probe)]
     if len(set(data)) != len(nodes) or not set(data) <= set(compose["volumes"]):
         fail(f"data volumes: {data}")

@@ -1,5 +1,5 @@
-"""Prometheus scrapes three nodes, a gateway, a witnessing auditor and a continuous backup: every panel shows a number, every rule finds
-its series, and the alerts follow when processes are killed.
+"""Prometheus scrapes three nodes, a gateway, a witnessing auditor, a continuous backup and a capture: every panel shows a number, every
+rule finds its series, and the alerts follow when processes are killed.
 
 Usage: monitoring.py QUORATE PROMETHEUS NEW_FOLDER"""
 
@@ -12,6 +12,7 @@ import urllib.parse
 import urllib.request
 from pathlib import Path
 
+from database import PASSWORD, binaries, capture_key, database
 from servers import free_address, new_cluster, put_over_http, until
 
 SHIPPED = Path(__file__).resolve().parents[2] / "deploy/monitoring"
@@ -22,9 +23,10 @@ ADMISSION = re.compile(r'quorate_gateway_(admissions|flagged_pods|break_glass|re
 class Prometheus:
     """One with the shipped configuration, but for addresses and times."""
 
-    def __init__(self, program, cluster, auditor, gateway, backup):
+    def __init__(self, program, cluster, auditor, gateway, backup, capture):
         config = (SHIPPED / "prometheus.yml").read_text().replace("15s", "2s").replace("auditor.example:7490", auditor)
         config = config.replace("gateway.example:7480", gateway).replace("backup.example:7470", backup)
+        config = config.replace("capture.example:7460", capture)
         config = re.sub(r"ledger-(\d)\.example:7402", lambda node: cluster.nodes[int(node[1])].http, config)
         (cluster.home / "prometheus.yml").write_text(config)
         # How long an alert waits is tested by promtool.
@@ -53,7 +55,7 @@ class Prometheus:
     def expect(self, what, *firing):
         """Waits until these alerts fire, and no other but those that a busy machine causes."""
         load = {"DiskSlow", "DiskFillsUp", "NodeSlow", "LeaderFlapping", "CallsFail", "ConnectionsRefused", "OverLimit",
-                "WitnessBehind", "AuditorBehind", "AuditTrailIncomplete"}
+                "WitnessBehind", "AuditorBehind", "AuditTrailIncomplete", "CaptureBehind"}
 
         def unexpected():
             rules = self.rules()
@@ -109,7 +111,7 @@ def rule_queries(rules):
 
 
 def main(quorate, program, folder):
-    with new_cluster(quorate, folder) as cluster:
+    with database(binaries()) as url, new_cluster(quorate, folder) as cluster:
         nodes = cluster.nodes
         auditor, metrics = start_cluster(cluster)
         gateway, address = start_gateway(cluster)
@@ -117,7 +119,10 @@ def main(quorate, program, folder):
         backup = free_address()
         cluster.spawn("backup", cluster.program, "backup", "create", "--out", "backup", "--follow", "--listen", backup,
                       *cluster.as_operator, **cluster.variables())
-        prometheus = Prometheus(program, cluster, metrics, address, backup)
+        captured = free_address()
+        capture = cluster.spawn("capture", cluster.program, "table", "capture", url, "accounts", "--listen", captured,
+                                PGPASSWORD=PASSWORD, QUORATE_API_KEY=capture_key(cluster), **cluster.variables())
+        prometheus = Prometheus(program, cluster, metrics, address, backup, captured)
         queries = [*dashboard_queries(nodes[1].http), *rule_queries(prometheus.rules())]
         queries = [(query, labels) for query, labels in queries if not ADMISSION.search(query)]
         assert len(queries) > 80, queries
@@ -136,10 +141,12 @@ def main(quorate, program, folder):
         nodes[2].kill()
         auditor.kill()
         gateway.kill()
-        prometheus.expect("two nodes, the auditor and the gateway killed",
-                          "NodeDown", "NodeNotReady", "NoLeader", "AuditorDown", "GatewayUnavailable", "BackupBehind")
+        capture.kill()
+        prometheus.expect("two nodes, the auditor, the gateway and the capture killed",
+                          "NodeDown", "NodeNotReady", "NoLeader", "AuditorDown", "GatewayUnavailable", "BackupBehind", "CaptureDown")
         nodes[1].kill()
-        prometheus.expect("all killed", "NodeDown", "NoLeader", "AuditorDown", "GatewayUnavailable", "BackupBehind", "NotScraped")
+        prometheus.expect("all killed", "NodeDown", "NoLeader", "AuditorDown", "GatewayUnavailable", "BackupBehind", "CaptureDown",
+                          "NotScraped")
 
 
 if __name__ == "__main__":

@@ -11,6 +11,7 @@ monitoring() {
   promtool check config deploy/monitoring/prometheus.yml || fail "the configuration or the rules"
   promtool test rules "$work"/generated/tests/*.yml >"$work/promtool.log" 2>&1 ||
     fail "a rule or panel does not do what tools/monitoring says: $(grep -B1 -A8 FAILED "$work/promtool.log")"
+  python3 -B tools/deploy/database.py || { skip "monitoring: there is no PostgreSQL for the capture"; return; }
   python3 -B tools/deploy/monitoring.py "$quorate" prometheus "$work/monitoring" || fail "Prometheus on a real cluster"
 }
 

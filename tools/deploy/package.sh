@@ -105,7 +105,7 @@ service_life() {
   }
   eval "$2"
   test -s /usr/share/man/man1/quorate-access-add.1.gz -a -s /usr/share/bash-completion/completions/quorate
-  for unit in quorate quorate-gateway quorate-backup; do
+  for unit in quorate quorate-gateway quorate-backup quorate-capture; do
     test -s "$units/$unit.service" -a ! -L "$enabled/$unit.service"
     test -e "$(sed -n 's|^Documentation=https:.*|/|p; s|^Documentation=file://||p' "$units/$unit.service")"
   done

@@ -9,6 +9,7 @@ systemd() {
   systemd_unit quorate.service
   systemd_unit quorate-gateway.service
   systemd_unit quorate-backup.service
+  systemd_unit quorate-capture.service
   systemd_accounts
 }
 
@@ -48,5 +49,8 @@ systemd_accounts() {
   owner="$(grep ^quorate-gateway: "$fake/etc/passwd" | cut -d : -f 3,4)"
   [ "$(stat -c %a:%u:%g "$fake"/etc/quorate-gateway{,/log.key} | xargs)" = "700:$owner 600:$owner" ] ||
     fail "the gateway's account does not own /etc/quorate-gateway"
+  for owner in $(sed -n 's/^User=//p' deploy/systemd/*.service); do
+    grep -q "^$owner:" "$fake/etc/passwd" || fail "systemd-sysusers made no account $owner"
+  done
   echo "account and ownership are made"
 }

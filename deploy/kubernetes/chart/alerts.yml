@@ -126,6 +126,25 @@ groups:
           summary: "A running Pod has an untrusted image or component"
           description: "quorate_gateway_flagged_pods: Running Pods that fail their gate, by the Pods' namespace and the verdict."
           runbook_url: "file:///usr/share/doc/quorate/manual/operations/monitoring.md#gates"
+      - alert: QuorateCaptureGap
+        expr: |-
+          quorate_capture_gaps_total > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "A capture has recorded a gap: changes of tables may be missing from their history"
+          description: "quorate_capture_gaps_total: Gaps that this process has recorded."
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/monitoring.md#captured-tables"
+      - alert: QuorateCaptureSlotNearlyLost
+        expr: |-
+          quorate_capture_slot_safe_bytes < quorate_capture_slot_retained_bytes
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "After {{ $value | humanize1024 }}B more of write-ahead log, PostgreSQL gives up a capture's slot and changes are lost"
+          description: "quorate_capture_slot_safe_bytes: Write-ahead log that can be written until the slot is lost; absent without max_slot_wal_keep_size. quorate_capture_slot_retained_bytes: Write-ahead log that the database keeps for the replication slot."
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/monitoring.md#captured-tables"
       - alert: QuorateClusterMissing
         expr: |-
           group by (job) (last_over_time(quorate_ready[1d])) unless on (job) up
@@ -415,6 +434,57 @@ groups:
           summary: "A continuous backup is more than 10 s behind, or is unreachable"
           description: "quorate_backup_lag_seconds: A continuous backup holds every write that was acknowledged this long ago; +Inf until its first update."
           runbook_url: "file:///usr/share/doc/quorate/manual/operations/backup.md#monitoring-the-lag"
+      - alert: QuorateCaptureDown
+        expr: |-
+          group by (job) (up == 0 and on (job) last_over_time(quorate_capture_streaming[7d]))
+          or (group by (job) (last_over_time(quorate_capture_streaming[1d])) unless on (job) up)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A capture of {{ $labels.job }} is unreachable or gone, and its database keeps write-ahead log without being watched"
+          description: "quorate_capture_streaming: 1 while the capture follows the database, and 0 during a baseline or an outage."
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/monitoring.md#captured-tables"
+      - alert: QuorateCaptureNotStreaming
+        expr: |-
+          quorate_capture_streaming == 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A capture does not follow its database, because of an outage or a long baseline"
+          description: "quorate_capture_streaming: 1 while the capture follows the database, and 0 during a baseline or an outage."
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/monitoring.md#captured-tables"
+      - alert: QuorateCaptureBehind
+        expr: |-
+          quorate_capture_lag_seconds > 60 and quorate_capture_streaming == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A capture is {{ $value | humanizeDuration }} behind its database"
+          description: "quorate_capture_lag_seconds: How far the certified history is behind the database's commits. quorate_capture_streaming: 1 while the capture follows the database, and 0 during a baseline or an outage."
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/monitoring.md#captured-tables"
+      - alert: QuorateCaptureIncomplete
+        expr: |-
+          quorate_capture_incomplete_tables > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Some changes of {{ $value }} tables cannot be captured; the capture's log says why"
+          description: "quorate_capture_incomplete_tables: Tables that are missing, or of which some changes cannot be captured."
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/monitoring.md#captured-tables"
+      - alert: QuorateCaptureSlotLarge
+        expr: |-
+          quorate_capture_slot_retained_bytes > 2 ^ 30
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A capture's slot holds {{ $value | humanize1024 }}B of write-ahead log on the database's disk"
+          description: "quorate_capture_slot_retained_bytes: Write-ahead log that the database keeps for the replication slot."
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/monitoring.md#captured-tables"
       - alert: QuorateGatewayUnavailable
         expr: |-
           quorate_gateway_ready == 0 or (up == 0 and on (job) last_over_time(quorate_gateway_ready[7d]))

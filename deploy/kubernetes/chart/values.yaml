@@ -127,6 +127,35 @@ admission:
   # The same fields as cluster.pods. With serviceAccountName, the chart grants the permissions to that account and creates none.
   pods: {}
 
+# Captures PostgreSQL tables (docs/tables.md). In the mode statefulset, first create the same ConfigMap as for the gateway. The Pod is
+# not ready until the baseline is recorded, which can take longer than `helm --wait` allows. While it does not run, the database keeps
+# its write-ahead log (docs/operations/monitoring.md).
+capture:
+  enabled: false
+  # Such as postgresql://capture@db.example/shop, without the password.
+  url: ""
+  # A Secret whose key "password" has the password of the database role.
+  passwordSecretName: ""
+  ledger: default
+  # A Secret whose api-key has the roles writer and reader on that ledger. The operator writes RELEASE-key-PRINCIPAL.
+  apiKeySecretName: ""
+  # Names as in SQL, such as accounts, sales.orders or '"Orders"'.
+  tables: []
+  # Further tables, in which every update, deletion and truncation is a finding.
+  appendOnly: []
+  # Columns that stay out of the ledger, such as users.password_hash.
+  exclude: []
+  # Runs ALTER TABLE … REPLICA IDENTITY FULL where it is needed, instead of logging the statement.
+  alterTables: false
+  resources:
+    requests:
+      cpu: 100m
+      memory: 256Mi
+  nodeSelector: {}
+  tolerations: []
+  # The same fields as cluster.pods. If the database has a private CA, mount its certificate and set PGSSLROOTCERT here.
+  pods: {}
+
 # Resources for the Prometheus Operator (docs/operations/monitoring.md).
 monitoring:
   # The labels by which your Prometheus selects them, such as release: kube-prometheus-stack.

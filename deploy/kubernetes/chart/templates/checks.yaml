@@ -24,3 +24,14 @@
 {{- if and (.Values.admission).enabled .Values.admission.caBundle (not .Values.admission.tlsSecretName) }}
 {{- fail "admission.caBundle has no effect on the generated certificate: remove it, or set admission.tlsSecretName" }}
 {{- end }}
+{{- if (.Values.capture).enabled }}
+{{- if eq $mode "none" }}
+{{- fail "capture.enabled needs nodes in this release: set mode to operator or statefulset" }}
+{{- end }}
+{{- if not (or .Values.capture.tables .Values.capture.appendOnly) }}
+{{- fail "capture: list at least one table in tables or appendOnly" }}
+{{- end }}
+{{- if regexMatch "://[^/@]*:[^/@]*@|[?&]password=" (.Values.capture.url | default "") }}
+{{- fail "capture.url contains a password, which every reader of the Pod would see: remove it, and set capture.passwordSecretName" }}
+{{- end }}
+{{- end }}

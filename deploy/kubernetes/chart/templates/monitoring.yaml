@@ -46,6 +46,9 @@
 {{- $labels := merge (dict "app.kubernetes.io/name" "quorate-admission") $own }}
 {{- $_ := set $monitors "admission" (dict "labels" $labels "port" "gateway" "tls" $tls "token" (include "quorate.listingTokenSecret" $)) }}
 {{- end }}
+{{- if ($values.capture).enabled }}
+{{- $_ := set $monitors "capture" (dict "labels" (merge (dict "app.kubernetes.io/name" "quorate-capture") $own) "port" "http") }}
+{{- end }}
 {{- $settings := . }}
 {{- range $part, $monitor := $monitors }}
 {{- $name := printf "%s-%s" $release $part }}
