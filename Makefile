@@ -31,6 +31,7 @@ setup:
 setup-tests: setup
 	@tools/setup --tests
 	@tools/minio --install >/dev/null
+	@tools/postgres --install >/dev/null
 
 ## Build the npm package, and the web console that the next build embeds
 page: setup

@@ -129,6 +129,7 @@ const RUN_ELSEWHERE: &[(&str, &str)] = &[
     ("docs/attestations.md", "tests/scenarios/test_server.py"),
     ("docs/http-api.md", "tests/scenarios/test_server.py"),
     ("docs/releases.md", "tests/scenarios/test_releases.py"),
+    ("docs/tables.md", "tests/scenarios/test_tables.py"),
     ("docs/go.md", "client/go/manual_test.go"),
     ("docs/sql.md", "tests/tests/sql.rs"),
     ("docs/notarizing.md", "tests/tests/notarizing.rs"),

@@ -150,7 +150,9 @@ fn every_command_with_an_option_for_its_output_is_run_above() {
             .unwrap_or(command);
         let option =
             OPTIONS.iter().map(|name| format!("--{name} ")).find(|it| line.starts_with(&format!("| `{it}")));
-        if let Some(option) = option.filter(|_| !ONLY_READ.contains(&command)) {
+        // These need PostgreSQL, so tests/scenarios/test_tables_life.py checks their files.
+        let is_elsewhere = command.starts_with("quorate table ");
+        if let Some(option) = option.filter(|_| !ONLY_READ.contains(&command) && !is_elsewhere) {
             let mut lines = ONLINE.lines().chain(OFFLINE.lines());
             assert!(lines.any(|it| it.starts_with(command) && it.contains(&option)), "{command} {option}");
         }

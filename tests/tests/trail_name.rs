@@ -48,6 +48,10 @@ const COVERING: &[(&str, &str, &str)] = &[
     ("hardening require-signatures", "default && quorate hardening show", "default.trail.*"),
 ];
 
+/// Commands that cover the trail, and need PostgreSQL. `tests/scenarios/test_tables_life.py` runs them across rotations.
+const COVERING_TABLES: &[&str] =
+    &["table accept", "table capture", "table erase", "table export", "table history", "table verify"];
+
 /// Commands that refuse, with their arguments. Those that write may be refused by the nodes, because the first ledger is frozen.
 #[rustfmt::skip]
 const REFUSING: &[(&str, &str)] = &[
@@ -98,7 +102,7 @@ const WITHOUT_LEDGER: &[&str] = &[
 fn unclassified(shell: &Shell) -> Vec<String> {
     let tested = COVERING.iter().map(|it| it.0).chain(REFUSING.iter().chain(OF_ONE_LEDGER).map(|it| it.0));
     let mut classified: BTreeSet<_> = tested
-        .chain(WITHOUT_LEDGER.iter().copied())
+        .chain(WITHOUT_LEDGER.iter().chain(COVERING_TABLES).copied())
         // A hidden command has no page.
         .filter(|path| *path != "where-used")
         .map(|path| format!("quorate-{}.1", path.replace(' ', "-")))

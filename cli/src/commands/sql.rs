@@ -6,6 +6,7 @@ use std::io::Read as _;
 
 use quorate_client::Micros;
 use quorate_mirror::{Cell, Error, Mirror, Source, Target, Verified};
+use quorate_tables::has_capture;
 
 pub(super) use self::results::csv_line;
 use crate::args::{ArchiveArgs, Global, OutputFormat, parse_at};
@@ -91,12 +92,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         let mut mirror = Mirror::open(&target).await?;
         let is_query = match mirror.prepare(statement).await {
             // The views of captured tables exist only after the update.
-            Err(Error::Statement(why))
-                if why.starts_with("no such table")
-                    && !matches!(quorate_tables::has_capture(&source.trail).await, Ok(false)) =>
-            {
-                true
-            }
+            Err(Error::Statement(_)) if !matches!(has_capture(&source.trail).await, Ok(false)) => true,
             prepared => prepared?,
         };
         if args.verify {

@@ -9,8 +9,18 @@ use serde_json::Value;
 
 use crate::target::Target;
 
-pub(crate) fn targets() -> [Target; 3] {
-    [mirrored_json(), follower_state(), trail_records()]
+pub(crate) fn targets() -> [Target; 4] {
+    [mirrored_json(), follower_state(), trail_records(), pgoutput()]
+}
+
+/// The stream of a captured database, whose administrator is not trusted.
+fn pgoutput() -> Target {
+    let messages: [&[u8]; 3] = [
+        b"R\0\0\0\x01public\0t\0f\0\x01\x01id\0\0\0\0\x17\xff\xff\xff\xff",
+        b"U\0\0\0\x01O\0\x01t\0\0\0\x017N\0\x01u",
+        b"T\0\0\0\x01\0\0\0\0\x01",
+    ];
+    Target::new("pgoutput", messages.map(|it| [b"w".as_slice(), &[0; 24], it].concat()), quorate_tables::fuzz)
 }
 
 /// Valid JSON stays valid, and nothing is left to replace. A value changes only if it has a part that PostgreSQL rejects.

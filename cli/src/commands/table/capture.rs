@@ -47,7 +47,7 @@ pub(crate) struct Args {
     #[arg(long)]
     alter_tables: bool,
 
-    /// Serve /metrics and /readyz over HTTP at this address
+    /// Serve /metrics, /livez and /readyz over HTTP at this address
     #[arg(long, value_name = "ADDRESS")]
     listen: Option<SocketAddr>,
 }

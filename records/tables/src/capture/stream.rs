@@ -182,9 +182,7 @@ impl<'s, 'a> Stream<'s, 'a> {
     }
 
     async fn describe(&mut self, oid: u32, name: String, columns: &[&str]) -> Result<(), Error> {
-        // Excluded columns are found by their numbers, which only the catalog has.
-        let has_secrets = |at: &usize| !self.session.tables[*at].options.excluded.is_empty();
-        if self.session.owners.get(&oid).is_none_or(has_secrets) {
+        if self.session.owners.get(&oid).is_none_or(|at| self.session.tables[*at].is_outdated_by(columns)) {
             self.session.observe().await?;
         }
         let owner = self.session.owners.get(&oid).copied();

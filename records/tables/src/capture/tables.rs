@@ -38,6 +38,7 @@ pub(super) struct Captured<'a> {
     pub(super) definition: Option<Definition>,
     /// Whether this session has recorded `definition`. Each one does, so a later ledger of a trail can be read on its own.
     is_recorded: bool,
+    generated: Vec<String>,
 }
 
 impl<'a> Captured<'a> {
@@ -49,6 +50,7 @@ impl<'a> Captured<'a> {
             stored: stored.unwrap_or_default(),
             definition: None,
             is_recorded: false,
+            generated: Vec::new(),
         })
     }
 
@@ -98,6 +100,8 @@ impl<'a> Captured<'a> {
         let mut definition = None;
         if let Some(table) = table {
             let (excluded, stored) = self.resolve(table)?;
+            let generated = table.attributes.iter().filter(|it| it.expression.is_some());
+            self.generated = generated.map(|it| it.name.clone()).collect();
             definition = Some(table.definition(publication, excluded, self.options.append_only));
             if std::mem::replace(&mut self.stored, stored) != self.stored && self.has_baseline {
                 self.store(writer).await?;
@@ -124,10 +128,22 @@ impl<'a> Captured<'a> {
         writer.flush().await
     }
 
+    fn has_column(&self, column: &str) -> bool {
+        self.definition.iter().flat_map(|it| &it.columns).any(|it| it.name == column)
+    }
+
+    /// Whether the catalog must be read again before [`Captured::records`] can decide on these columns. It alone shows which column is
+    /// generated, and which one a secret has become.
+    pub(super) fn is_outdated_by(&self, columns: &[&str]) -> bool {
+        let is_known =
+            |column: &&str| self.has_column(column) || self.generated.iter().any(|it| it == column);
+        !self.options.excluded.is_empty() || !columns.iter().all(is_known)
+    }
+
     /// Whether a column in the stream is recorded. The stream can lag behind the catalog, and has only names. In a table with secrets,
     /// an unknown name may be one that a secret had meanwhile.
     pub(super) fn records(&self, column: &str) -> bool {
-        let is_known = |it: &Definition| it.columns.iter().any(|it| it.name == column);
-        self.options.excluded.is_empty() || self.definition.as_ref().is_some_and(is_known)
+        self.has_column(column)
+            || (self.options.excluded.is_empty() && !self.generated.iter().any(|it| it == column))
     }
 }

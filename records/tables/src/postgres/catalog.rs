@@ -54,8 +54,9 @@ pub(crate) struct Attribute {
     pub(crate) number: i16,
     pub(crate) name: String,
     type_name: String,
-    /// The OID of the expression of a generated column. The stream does not carry such columns.
-    expression: Option<u32>,
+    is_virtual: bool,
+    /// The OID of the expression of a generated column. Only some versions can stream such columns, so none is recorded.
+    pub(crate) expression: Option<u32>,
 }
 
 #[derive(Debug, PartialEq, Deserialize)]
@@ -100,6 +101,11 @@ impl Table {
         self.members.iter().filter(|it| it.has_rows && !it.is_streamed)
     }
 
+    /// While a table with a virtual generated column and a full replica identity is published, PostgreSQL refuses its updates.
+    pub(crate) fn virtual_column(&self) -> Option<&str> {
+        self.attributes.iter().find(|it| it.is_virtual).map(|it| it.name.as_str())
+    }
+
     pub(crate) fn is_partitioned(&self) -> bool {
         self.members.iter().any(|it| !it.has_rows)
     }
@@ -125,6 +131,10 @@ impl Table {
         let mut blind_spots = Vec::from_iter(self.unstreamed().map(|it| {
             format!("{} is unlogged, foreign or a child table, so its changes are not captured", it.name)
         }));
+        blind_spots.extend(
+            self.virtual_column()
+                .map(|it| format!("it cannot be published with the virtual generated column {it}")),
+        );
         let is_published = self.membership.as_ref().is_some_and(|it| !it.is_filtered);
         if !is_published || !publication.is_some_and(|it| it.publishes_all) {
             blind_spots.push("the publication does not publish all its changes".to_owned());

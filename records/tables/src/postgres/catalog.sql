@@ -7,7 +7,8 @@ SELECT json_build_object(
     SELECT json_build_object(
       'oid', p.oid::bigint,
       'xmin', p.version,
-      'publishes_all', p.pubinsert AND p.pubupdate AND p.pubdelete AND p.pubtruncate AND NOT p.pubviaroot,
+      'publishes_all', p.pubinsert AND p.pubupdate AND p.pubdelete AND p.pubtruncate AND NOT p.pubviaroot
+        AND coalesce(to_jsonb(p) ->> 'pubgencols', 's') = 's',
       'is_owner', pg_has_role(p.pubowner, 'USAGE'),
       'tables', (SELECT coalesce(json_object_agg(r.prrelid, r.prrelid::regclass::text), '{}') FROM pg_publication_rel AS r WHERE r.prpubid = p.oid))
     FROM publication AS p),
@@ -30,6 +31,7 @@ SELECT json_build_object(
           'number', a.attnum,
           'name', a.attname,
           'type_name', format_type(a.atttypid, a.atttypmod),
+          'is_virtual', a.attgenerated = 'v',
           'expression', (SELECT d.oid::bigint FROM pg_attrdef AS d WHERE a.attgenerated <> '' AND d.adrelid = c.oid AND d.adnum = a.attnum)
         ) ORDER BY a.attnum), '[]')
         FROM pg_attribute AS a WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped),

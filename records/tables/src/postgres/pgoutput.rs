@@ -164,8 +164,8 @@ pub(crate) fn status_update(lsn: i64, wants_reply: bool) -> Vec<u8> {
     [b"r".as_slice(), &lsn, &lsn, &lsn, &[0; 8], &[u8::from(wants_reply)]].concat()
 }
 
-/// No input may cause a panic.
+/// Returns whether the input is a message. None may cause a panic.
 #[cfg(feature = "fuzzing")]
-pub fn fuzz(data: &[u8]) {
-    drop(parse(data));
+pub fn fuzz(data: &[u8]) -> bool {
+    parse(data).is_some()
 }

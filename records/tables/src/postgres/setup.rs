@@ -7,6 +7,8 @@ use crate::error::Error;
 use crate::name::{TableName, quote};
 
 const OLDEST_VERSION: i32 = 14;
+/// From this version on, updates fail if a full replica identity has a generated column that is not published.
+const FIRST_VERSION_WITH_GENERATED: i32 = 18;
 
 /// The server and the role of a session.
 pub(crate) struct Settings {
@@ -68,6 +70,9 @@ impl Settings {
         if table.has_policies {
             missing.push(format!("ALTER ROLE {role} BYPASSRLS;  -- row security hides rows of {name}"));
         }
+        missing.extend(table.virtual_column().map(|it| {
+            format!("-- Make the generated column {it} of {name} STORED. With a virtual one, PostgreSQL would refuse all updates.")
+        }));
         let unstreamed = table.unstreamed();
         missing.extend(unstreamed.map(|it| {
             format!("-- {} is unlogged, foreign or a child table, and cannot be captured.", it.name)
@@ -93,22 +98,29 @@ pub(crate) fn publication_statements(
     let alter = |clause: String| format!("ALTER PUBLICATION {publication} {clause};");
     let mut statements = Vec::new();
     let mut may_run = catalog.publication.as_ref().map_or(settings.may_publish, |it| it.is_owner);
+    let generated = if settings.version >= FIRST_VERSION_WITH_GENERATED {
+        ", publish_generated_columns = stored"
+    } else {
+        ""
+    };
+    let options = format!(
+        "(publish = 'insert, update, delete, truncate', publish_via_partition_root = false{generated})"
+    );
+    let is_wanted = |table: &&Table| table.virtual_column().is_none();
     match &catalog.publication {
-        None => statements.push(format!("CREATE PUBLICATION {publication};")),
+        None => statements.push(format!("CREATE PUBLICATION {publication} WITH {options};")),
         Some(existing) => {
-            let all =
-                "SET (publish = 'insert, update, delete, truncate', publish_via_partition_root = false)";
-            statements.extend((!existing.publishes_all).then(|| alter(all.to_owned())));
-            let others = existing
-                .tables
-                .iter()
-                .filter(|(oid, _)| !catalog.tables.iter().flatten().any(|it| it.oid == **oid));
+            statements.extend((!existing.publishes_all).then(|| alter(format!("SET {options}"))));
+            let stays = |oid: u32| catalog.tables.iter().flatten().filter(is_wanted).any(|it| it.oid == oid);
+            let others = existing.tables.iter().filter(|(oid, _)| !stays(**oid));
             statements.extend(others.map(|(_, name)| alter(format!("DROP TABLE ONLY {name}"))));
         }
     }
     for (name, table) in names.iter().zip(&catalog.tables) {
-        let Some(table) =
-            table.as_ref().filter(|it| it.membership.as_ref().is_none_or(|it| it.is_filtered) && may_add(it))
+        let Some(table) = table
+            .as_ref()
+            .filter(is_wanted)
+            .filter(|it| it.membership.as_ref().is_none_or(|it| it.is_filtered) && may_add(it))
         else {
             continue;
         };
