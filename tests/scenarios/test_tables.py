@@ -132,6 +132,9 @@ def test_a_later_update_does_not_hide_an_edit(db):
     (difference,) = db.verify(10)["differences"]
     assert difference["columns"] == {"balance": ["250", "9000"]}
     assert db.query("SELECT id, balance FROM accounts ORDER BY id") == [(1, 100), (2, 250)]
+    db.accept()
+    db.sql(REWRITE + "UPDATE accounts SET owner = owner;" + REWRITE.replace("9000", "250"))
+    assert set(differences(db.verify(10))) == set(RAISED)
 
 
 def test_a_publication_or_slot_that_is_dropped_is_replaced_and_reported(db):

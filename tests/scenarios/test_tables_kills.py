@@ -8,7 +8,7 @@ import time
 
 from pgbench import TABLES, Bench
 
-KILLS = int(os.environ.get("KILLS", 6))
+KILLS, RATE = int(os.environ.get("KILLS", 6)), int(os.environ.get("RATE", 50))
 LOG_CHANGES = """
     CREATE TABLE changes (number bigserial, change json);
     CREATE FUNCTION log() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
@@ -52,9 +52,8 @@ def test_every_change_arrives_exactly_once(tmp_path):
     with Bench(tmp_path, scale=1) as bench:
         primary, cluster = bench.primary, bench.cluster
         primary.sql("DELETE FROM pgbench_accounts WHERE aid > 5000")
-        (script := tmp_path / "bulk.sql").write_text("UPDATE pgbench_accounts SET bid = bid + 1;")
         # The baseline is recorded under load. The lists are compared from the quiet moment after it.
-        load = bench.start_load("-T", 3600, "-R", 100)
+        load = bench.start_load("-T", 10, "-R", RATE)
         bench.start_capture()
         assert bench.verify()["intact"]
         load.kill()
@@ -78,9 +77,14 @@ def test_every_change_arrives_exactly_once(tmp_path):
             primary.start()
 
         for number in range(KILLS):
+            # Each run is short, so that a slow machine does not fall behind without end.
             if load.poll() is not None:
-                load = bench.start_load("-T", 3600, "-R", 150, "-b", "tpcb-like@400", "-f", f"{script}@1")
-            time.sleep(choose.uniform(0.3, 1.5))
+                load = bench.start_load("-T", 5, "-R", RATE)
+            time.sleep(choose.uniform(0.3, 1.2))
+            if number % 7 == 3:
+                # It takes two batches, between which the kill can fall.
+                primary.sql("UPDATE pgbench_accounts SET bid = bid + 1")
+                time.sleep(choose.uniform(0, 0.2))
             [kill_capture, kill_leader, kill_postgres][number % 3]()
             if number % 20 == 4:
                 assert bench.verify()["intact"]
@@ -90,7 +94,7 @@ def test_every_change_arrives_exactly_once(tmp_path):
         bench.wait_for_subscriber()
         expected = applied(subscriber)
         print(f"{len(expected)} changes through {KILLS} kills")
-        assert len(expected) > 20 * KILLS
+        assert len(expected) > 5000 + 20 * KILLS
         assert recorded(bench)[earlier:] == expected
 
         # Unlike the other tests' cluster, this one requires signatures.

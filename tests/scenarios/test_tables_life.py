@@ -76,6 +76,17 @@ def test_a_virtual_column_does_not_keep_the_application_from_writing(db):
     assert "STORED" in db.work.sh(f"quorate table capture {db.url} people other --alter-tables", 1)
 
 
+def test_a_replica_identity_that_another_publication_cannot_cover_is_not_set(db):
+    db.sql("ALTER TABLE people ADD twice int GENERATED ALWAYS AS (age * 2) STORED")
+    db.sql("CREATE PUBLICATION narrow FOR TABLE people (id); CREATE PUBLICATION wide FOR ALL TABLES")
+    steps = db.work.run(f"quorate table capture {db.url} people --alter-tables", 1).stdout
+    assert "column list of public.people from the publication narrow" in steps
+    db.sql(f"UPDATE people SET age = 1; DROP PUBLICATION narrow; {steps}")
+    db.capture("people --alter-tables")
+    db.sql("UPDATE people SET age = 2")
+    db.verify()
+
+
 def test_the_past_is_shown_and_proven(db):
     db.capture("people --alter-tables")
     db.work.sh("quorate put colour red && quorate put gone soon")
@@ -163,6 +174,28 @@ def test_a_column_stays_out_whatever_its_name(db):
     db.capture()
     db.accept("--baseline")
     assert db.query("SELECT * FROM people WHERE id = 2") == [(2, 2)]
+    db.sql("ALTER TABLE people ADD name text DEFAULT 'secret-again'")
+    db.accept()
+    db.sql("ALTER TABLE people RENAME name TO other; UPDATE people SET age = 3")
+    db.accept("--baseline")
+    assert recorded(db, "secret") == 0
+
+
+def test_a_forged_batch_neither_stops_the_capture_nor_reveals_a_column(db):
+    db.capture("people --exclude people.name --alter-tables")
+    columns = [{"name": "id\0", "type": "integer"}]
+    definition = {"columns": columns, "key": [], "excluded": [], "append_only": False, "marks": {}, "blind_spots": []}
+    position = json.loads(db.work.run("quorate get events.positions/_tables/position --raw").stdout)
+    for number in (position["batch"] + 1, 2**50):
+        records = [{"definition": {"table": "people", "definition": definition}}]
+        batch = {"format": 1, "from": position, "to": position | {"batch": number}, "records": records}
+        db.work.sh(f"quorate put _tables/log/{number:012x} '{json.dumps(batch)}'")
+    assert "zero byte" in db.work.sh("quorate table export people", 1)
+    assert "restart the capture" in db.work.sh(f"quorate table accept {db.url} --reason r --yes", 1)
+    db.stop()
+    db.capture()
+    assert "principal changed" in findings(db.accept())
+    db.verify()
     assert recorded(db, "secret") == 0
 
 

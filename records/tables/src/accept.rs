@@ -7,9 +7,8 @@ use std::collections::BTreeSet;
 use crate::compare::Comparison;
 use crate::error::Error;
 use crate::format::{Action, Baseline, Change, Kind, Placeholder, Unit};
-use crate::history::History;
+use crate::history::{Draft, History};
 use crate::name::TableName;
-use crate::pending::{Pending, random_unit};
 use crate::report::{Finding, Group, TableSummary, kinds};
 use crate::row::{Encoded, Row};
 
@@ -39,7 +38,7 @@ impl History {
         renews_all: bool,
     ) -> Result<Vec<TableName>, Error> {
         comparison.check_acceptable()?;
-        let (mut pending, mut baselines) = (Pending::default(), Vec::new());
+        let (mut draft, mut baselines) = (self.draft(), Vec::new());
         for TableSummary { table: name, differing, .. } in &comparison.report.tables {
             let table = self.table(name)?;
             let Some((definition, snapshot)) = table.active().zip(comparison.snapshot.clone()) else {
@@ -50,7 +49,7 @@ impl History {
                 || table.has_moved
                 || table.baseline.as_ref().is_none_or(|it| it.key != definition.key)
             {
-                let unit = self.write_rows(name, &definition.key, &mut pending).await?;
+                let unit = self.write_rows(name, &definition.key, &mut draft).await?;
                 let era = self.state.position.as_ref().map_or(0, |it| it.era);
                 baselines.push(Baseline {
                     table: name.clone(),
@@ -68,27 +67,22 @@ impl History {
         let renewed = baselines.iter().map(|it| it.table.clone()).collect();
         let through = self.state.cursor.clone();
         self.decide(
-            pending,
+            draft,
             reason,
-            Action::Acceptance { through, baselines, erased: comparison.unlisted_erasures, shown },
+            Action::Acceptance { through, baselines, erased: comparison.unlisted_erasures.clone(), shown },
         )
         .await?;
         Ok(renewed)
     }
 
     /// A row that was erased is not recorded again.
-    async fn write_rows(
-        &self,
-        name: &TableName,
-        key: &[String],
-        pending: &mut Pending,
-    ) -> Result<Unit, Error> {
-        let (connection, ledger) = (self.connection()?, self.ledger());
+    async fn write_rows(&self, name: &TableName, key: &[String], draft: &mut Draft) -> Result<Unit, Error> {
+        let connection = self.connection()?;
         let placeholders = format!("SELECT id {} AND row IS NULL", self.entries_at(name, self.state.step));
         let erased: BTreeSet<i64> =
             connection.prepare(&placeholders)?.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
         let mut statement = connection.prepare("SELECT id, part, row FROM temp.live WHERE name = ?")?;
-        let (mut rows, mut unit) = (statement.query([name.to_string()])?, random_unit()?);
+        let (mut rows, mut unit) = (statement.query([name.to_string()])?, Draft::new_unit()?);
         while let Some(live) = rows.next()? {
             let (partition, row): (_, Row) =
                 (live.get(1)?, serde_json::from_str(&live.get::<_, String>(2)?)?);
@@ -96,11 +90,9 @@ impl History {
                 let Encoded { id, digest, .. } = Encoded::new(&row, key);
                 let placeholder =
                     Placeholder { id, digest: hex::encode(digest), is_negative: false, partition };
-                pending.write(&ledger, &mut unit, (Kind::Erased, name), &placeholder).await?;
+                draft.add(&mut unit, Kind::Erased, name, &placeholder).await?;
             } else {
-                pending
-                    .write(&ledger, &mut unit, (Kind::Baseline, name), &Change { row, was: None, partition })
-                    .await?;
+                draft.add(&mut unit, Kind::Baseline, name, &Change { row, was: None, partition }).await?;
             }
         }
         Ok(unit)

@@ -24,6 +24,8 @@ use crate::report::{Accepted, ErasedRow, Finding, LISTED, Report, TableSummary, 
 use crate::row::{Encoded, key_of};
 use crate::visibility::Snapshot;
 
+/// How long a running erasure may take before it counts as interrupted.
+const ERASURE: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(100);
 /// A migration, a new table or a decision during a comparison makes it start again.
 const ATTEMPTS: usize = 4;
@@ -32,8 +34,8 @@ const ATTEMPTS: usize = 4;
 pub struct Comparison {
     /// `None` if the rows were not compared.
     pub(crate) snapshot: Option<Snapshot>,
-    /// How many values were erased without a decision.
-    pub(crate) unlisted_erasures: i64,
+    /// How many values were erased without a decision, in each ledger.
+    pub(crate) unlisted_erasures: BTreeMap<String, i64>,
     /// The result.
     pub report: Report,
 }
@@ -56,7 +58,8 @@ impl History {
             not_compared: read.as_ref().err().copied(),
             ..Report::default()
         };
-        let unlisted_erasures = self.add_findings(&mut report)?;
+        let unlisted_erasures = self.unlisted_erasures()?;
+        self.add_findings(self.present_findings(&unlisted_erasures)?, &mut report)?;
         if let Ok(read) = &read {
             self.add_differences(read, &mut report)?;
         }
@@ -71,6 +74,11 @@ impl History {
         };
         self.wait(client, timeout, has_started).await?;
         for _ in 0..ATTEMPTS {
+            let waiting = Stopwatch::start();
+            while !self.unfinished_erasure()?.is_empty() && waiting.elapsed() < ERASURE {
+                tokio::time::sleep(POLL).await;
+                self.refresh().await?;
+            }
             let (generation, step) = (self.state.generation, self.state.step);
             let read = self.read_tables(client).await?;
             let mut nonce = [0; 16];
@@ -176,11 +184,23 @@ impl History {
         })
     }
 
-    /// Returns the number of values that were erased without a decision.
-    fn add_findings(&self, report: &mut Report) -> Result<i64, Error> {
-        let connection = self.connection()?;
+    fn unlisted_erasures(&self) -> Result<BTreeMap<String, i64>, Error> {
+        let query = "SELECT ledger, count(*) FROM (SELECT ledger FROM derived_erased GROUP BY key HAVING max(is_listed) = 0) GROUP BY 1";
+        Ok(self
+            .connection()?
+            .prepare(query)?
+            .query_map([], |row| Ok((row.get(0)?, row.get(1)?)))?
+            .collect::<Result<_, _>>()?)
+    }
+
+    /// The findings that follow from the present state, and not from one record.
+    fn present_findings(&self, unlisted_erasures: &BTreeMap<String, i64>) -> Result<Vec<Finding>, Error> {
         let mut present = Vec::new();
         for (name, table) in &self.state.tables {
+            if table.is_followed && table.is_in_doubt {
+                let doubt = "another principal may have changed its definition; restart the capture";
+                present.push(Finding::new(kinds::INCOMPLETE, Some(name), doubt.to_owned()));
+            }
             let Some(definition) = table.active() else { continue };
             present.extend(
                 definition
@@ -203,17 +223,20 @@ impl History {
                 "an erasure was interrupted; repeat `quorate table erase`".to_owned(),
             ));
         }
-        let unlisted =
-            "SELECT count(*) FROM (SELECT 1 FROM derived_erased GROUP BY key HAVING max(is_listed) = 0)";
-        let unlisted: i64 = connection.query_row(unlisted, [], |row| row.get(0))?;
-        if unlisted > self.state.accepted_erasures {
-            let values = count(unlisted - self.state.accepted_erasures, "recorded value");
-            present.push(Finding::new(
-                kinds::ERASURE,
-                None,
-                format!("{values} erased by other means than `quorate table erase`"),
-            ));
+        for (ledger, erased) in unlisted_erasures {
+            let new =
+                erased.saturating_sub(self.state.accepted_erasures.get(ledger).copied().unwrap_or_default());
+            let description = format!(
+                "{} in {ledger} erased by other means than `quorate table erase`",
+                count(new, "recorded value")
+            );
+            present.extend((new > 0).then(|| Finding::new(kinds::ERASURE, None, description)));
         }
+        Ok(present)
+    }
+
+    fn add_findings(&self, present: Vec<Finding>, report: &mut Report) -> Result<(), Error> {
+        let connection = self.connection()?;
         let read = |row: &rusqlite::Row<'_>| -> Result<Finding, Error> {
             let key = row.get::<_, Option<String>>(3)?.map(|json| serde_json::from_str(&json)).transpose()?;
             Ok(Finding {
@@ -252,7 +275,7 @@ impl History {
             .prepare(&accepted)?
             .query_and_then([LISTED], with_acceptance)?
             .collect::<Result<_, Error>>()?;
-        Ok(unlisted)
+        Ok(())
     }
 
     /// Visits every row that the last comparison found to differ, as the JSON of a [`Difference`](crate::Difference).

@@ -14,13 +14,15 @@ const TABLES: &str = "DROP TABLE IF EXISTS temp.live; DROP TABLE IF EXISTS temp.
     CREATE TEMPORARY TABLE differences (name TEXT, kind TEXT, columns TEXT, difference TEXT);";
 
 /// Each row of a table whose number in the snapshot differs from that in the history, with the history's surplus. An entry counts if the
-/// snapshot sees the step that added it, and not the one that settled it.
-const REMAINDER: &str = "WITH weighted (digest, weight, entry, live) AS ( \
-        SELECT digest, sign * (born NOT IN temp.held), rowid, NULL FROM main.derived_rows WHERE settled IS NULL AND name = ?1 \
-        UNION ALL SELECT digest, sign * ((born NOT IN temp.held) - (settled NOT IN temp.held)), rowid, NULL FROM main.derived_rows \
+/// snapshot sees the step that added it, and not the one that settled it. The two entries that an edit outside the stream leaves are in
+/// classes of their own, so that undoing the edit cannot cancel them.
+const REMAINDER: &str = "WITH weighted (digest, class, weight, entry, live) AS ( \
+        SELECT digest, iif(sign < 0, 1, iif(hidden IS NOT NULL AND hidden NOT IN temp.held, 2, 0)), sign * (born NOT IN temp.held), rowid, NULL \
+            FROM main.derived_rows WHERE settled IS NULL AND name = ?1 \
+        UNION ALL SELECT digest, 0, sign * ((born NOT IN temp.held) - (settled NOT IN temp.held)), rowid, NULL FROM main.derived_rows \
             WHERE settled >= (SELECT min(step) FROM temp.held) AND name = ?1 \
-        UNION ALL SELECT digest, -1, NULL, rowid FROM temp.live WHERE name = ?1), \
-    remainder AS (SELECT sum(weight) AS surplus, max(entry) AS entry, max(live) AS live FROM weighted GROUP BY digest HAVING surplus <> 0) \
+        UNION ALL SELECT digest, 0, -1, NULL, rowid FROM temp.live WHERE name = ?1), \
+    remainder AS (SELECT sum(weight) AS surplus, max(entry) AS entry, max(live) AS live FROM weighted GROUP BY digest, class HAVING surplus <> 0) \
     SELECT coalesce(e.id, l.id) AS id, surplus, coalesce(e.row, l.row) FROM remainder \
     LEFT JOIN main.derived_rows AS e ON e.rowid = entry LEFT JOIN temp.live AS l ON l.rowid = live ORDER BY 1";
 

@@ -135,8 +135,8 @@ pub(crate) enum Action {
         /// It covers the findings up to here.
         through: Place,
         baselines: Vec<Baseline>,
-        /// The number of values that were erased without a decision.
-        erased: i64,
+        /// The number of values that were erased without a decision, by ledger.
+        erased: BTreeMap<String, i64>,
         /// What its author was shown.
         shown: Vec<String>,
     },

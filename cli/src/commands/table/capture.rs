@@ -94,10 +94,12 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             may_alter_tables: args.alter_tables,
             metrics,
         };
-        let report = |event: Event<'_>| match event {
+        let report = |event: Event| match event {
             Event::Progress(message) => output.hint(&text::line(&message)),
             Event::Warning(message) => output.warn(&text::line(&message)),
-            Event::Retrying(error) => output.warn(&format!("{}; retrying", text::line(&error.to_string()))),
+            Event::Retrying(error) => {
+                output.warn(&format!("{}; retrying", text::line(&CliError::from(error).full_message())))
+            }
         };
         // Nothing has to be saved, because the next run resumes at the certified position.
         let error = tokio::select! {

@@ -85,6 +85,14 @@ async fn erase(session: &Session, args: &Args, access: &Archives) -> Result<Exit
         );
         return Ok(Exit::Error);
     }
+    if !history.plan_erasure(&args.table, &args.conditions)?.values.is_empty() {
+        session.output.error(
+            Exit::Error,
+            "more versions of these rows were recorded meanwhile",
+            Some("repeat the command"),
+        );
+        return Ok(Exit::Error);
+    }
     Ok(exit)
 }
 

@@ -34,7 +34,7 @@ const SLOT_INTERVAL: Duration = Duration::from_secs(5);
 impl Capture {
     /// Runs until an error is not transient. A database that cannot be reached at the start is such an error, because a wrong URL
     /// must not look like an outage.
-    pub async fn run(&self, report: &dyn Fn(Event<'_>)) -> Result<Infallible, Error> {
+    pub async fn run(&self, report: &dyn Fn(Event)) -> Result<Infallible, Error> {
         self.server.connect().await?;
         tokio::select! {
             error = self.sessions(report) => Err(error),
@@ -42,7 +42,7 @@ impl Capture {
         }
     }
 
-    async fn sessions(&self, report: &dyn Fn(Event<'_>)) -> Error {
+    async fn sessions(&self, report: &dyn Fn(Event)) -> Error {
         let (mut pauses, mut reported) = (PAUSES, None::<(String, Stopwatch)>);
         loop {
             let Err(error) = Box::pin(self.session(report)).await;
@@ -52,16 +52,16 @@ impl Capture {
             if self.metrics.interrupt() {
                 (pauses, reported) = (PAUSES, None);
             }
-            let message = error.to_string();
+            let message = format!("{error} {:?}", error.code());
             if reported.as_ref().is_none_or(|(last, age)| *last != message || age.elapsed() > REMINDER) {
-                report(Event::Retrying(&error));
+                report(Event::Retrying(error));
                 reported = Some((message, Stopwatch::start()));
             }
             tokio::time::sleep(pauses.next_delay()).await;
         }
     }
 
-    async fn session(&self, report: &dyn Fn(Event<'_>)) -> Result<Infallible, Error> {
+    async fn session(&self, report: &dyn Fn(Event)) -> Result<Infallible, Error> {
         let mut session = Session::open(self, report, postgres::connect(&self.server).await?).await?;
         let mut replication = Box::pin(session.start()).await?;
         let Err(error) = Box::pin(Stream::follow(&mut session, &mut replication)).await;
@@ -69,7 +69,7 @@ impl Capture {
     }
 
     /// It has a connection of its own, because the slot grows exactly when the sessions fail. Those report a database that is down.
-    async fn watch_slot(&self, report: &dyn Fn(Event<'_>)) -> Infallible {
+    async fn watch_slot(&self, report: &dyn Fn(Event)) -> Infallible {
         let name = writer::default_slot(&self.ledger);
         loop {
             if let Ok(client) = postgres::connect(&self.server).await {

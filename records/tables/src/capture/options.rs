@@ -25,11 +25,11 @@ pub struct Capture {
 
 /// What a person who runs a capture should know.
 #[derive(Debug)]
-pub enum Event<'a> {
+pub enum Event {
     /// A step was taken.
     Progress(String),
     /// Something needs attention, and the capture continues.
     Warning(String),
     /// A session has ended, and another is about to start.
-    Retrying(&'a Error),
+    Retrying(Error),
 }

@@ -27,7 +27,7 @@ const WAIT: Duration = Duration::from_millis(100);
 
 pub(super) struct Session<'a> {
     pub(super) capture: &'a Capture,
-    pub(super) report: &'a dyn Fn(Event<'_>),
+    pub(super) report: &'a dyn Fn(Event),
     pub(super) client: Client,
     settings: Settings,
     pub(super) writer: Writer,
@@ -41,7 +41,7 @@ pub(super) struct Session<'a> {
 impl<'a> Session<'a> {
     pub(super) async fn open(
         capture: &'a Capture,
-        report: &'a dyn Fn(Event<'_>),
+        report: &'a dyn Fn(Event),
         client: Client,
     ) -> Result<Self, Error> {
         let writer = Writer::open(&capture.ledger).await?;
@@ -149,6 +149,10 @@ impl<'a> Session<'a> {
             missing.extend(self.settings.missing_for(&captured.options.name, table.as_ref()));
             let Some(table) = table else { continue };
             captured.check(table)?;
+            missing.extend(
+                setup::conflicts(&self.client, (&captured.options.name, table), &self.writer.position.slot)
+                    .await?,
+            );
             if !(self.capture.may_alter_tables && table.is_owner) {
                 missing.extend(identity_statements(table));
             }

@@ -85,7 +85,10 @@ impl<'s, 'a> Stream<'s, 'a> {
             }
             let lsn = writer.certified.lsn;
             if lsn != confirmed || (!has_commits && now >= ticked + TICK) {
-                stream.session.capture.metrics.advance(std::mem::take(&mut stream.delay));
+                // The lag grows while a large transaction is being recorded.
+                if lsn != confirmed || stream.transaction.is_none() {
+                    stream.session.capture.metrics.advance(std::mem::take(&mut stream.delay));
+                }
                 ticked = now;
             }
             let is_inspection_due = now >= inspected + INSPECTION;

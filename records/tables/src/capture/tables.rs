@@ -1,6 +1,6 @@
 //! The tables of a capture, as the catalog last described them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -27,8 +27,8 @@ pub struct TableOptions {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Stored {
     oid: u32,
-    /// The number of each excluded column, so that renaming it does not put its values into the ledger.
-    excluded: BTreeMap<String, i16>,
+    /// The number of every column that has had an excluded name, so that renaming it does not put its values into the ledger.
+    excluded: BTreeMap<String, BTreeSet<i16>>,
 }
 
 pub(super) struct Captured<'a> {
@@ -63,18 +63,16 @@ impl<'a> Captured<'a> {
         let TableOptions { name, excluded, .. } = self.options;
         let mut stored = Stored { oid: table.oid, excluded: BTreeMap::new() };
         for column in excluded {
-            let known = self.stored.excluded.get(column).filter(|_| self.stored.oid == table.oid).copied();
-            let number =
-                known.or_else(|| table.attributes.iter().find(|it| it.name == *column).map(|it| it.number));
-            let number = number.ok_or_else(|| {
-                Error::Invalid(format!("the table {name} has no column {column} to leave out"))
-            })?;
-            stored.excluded.insert(column.clone(), number);
+            let known = self.stored.excluded.get(column).filter(|_| self.stored.oid == table.oid);
+            let mut numbers = known.cloned().unwrap_or_default();
+            numbers.extend(table.attributes.iter().filter(|it| it.name == *column).map(|it| it.number));
+            if numbers.is_empty() {
+                return Err(Error::Invalid(format!("the table {name} has no column {column} to leave out")));
+            }
+            stored.excluded.insert(column.clone(), numbers);
         }
-        let is_excluded =
-            |number, name| excluded.contains(name) || stored.excluded.values().any(|it| *it == number);
-        let names =
-            table.attributes.iter().filter(|it| is_excluded(it.number, &it.name)).map(|it| it.name.clone());
+        let is_excluded = |number| stored.excluded.values().any(|it| it.contains(&number));
+        let names = table.attributes.iter().filter(|it| is_excluded(it.number)).map(|it| it.name.clone());
         Ok((names.collect(), stored))
     }
 

@@ -47,7 +47,7 @@ impl Entries<'_> {
         let digest = hex::decode(&placeholder.digest).unwrap_or_default();
         // The row may have been changed again while it was being erased.
         let cancel = "UPDATE derived_rows SET settled = ?1 WHERE rowid = (SELECT rowid FROM derived_rows INDEXED BY derived_rows_by_id \
-            WHERE id = ?2 AND digest = ?3 AND name = ?4 AND sign = -1 AND settled IS NULL)";
+            WHERE id = ?2 AND digest = ?3 AND name = ?4 AND sign = -1 AND settled IS NULL AND row IS NOT NULL)";
         if !is_negative
             && self.connection.prepare_cached(cancel)?.execute(params![self.step, id, digest, self.name])? > 0
         {

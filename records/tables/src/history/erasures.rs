@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 
 use quorate_keys::registry::TABLE_ROW;
 
+use super::decisions::Draft;
 use super::operations::{self, StoredValue};
 use super::store::History;
 use super::versions::Condition;
 use crate::error::Error;
-use crate::format::{Action, Change, Kind, Placeholder};
+use crate::format::{Action, Change, Kind, Placeholder, Unit};
 use crate::name::TableName;
-use crate::pending::{Pending, random_unit};
 use crate::row::{Encoded, Row};
 
 const KEYS_PER_LIST: usize = 1_000;
@@ -59,6 +59,9 @@ impl History {
         let (connection, table, text) = (self.connection()?, self.table(name)?, name.to_string());
         let keys: Vec<_> = table.keys.iter().chain(table.definition.iter().map(|it| &it.key)).collect();
         let (mut ids, mut values) = (BTreeSet::new(), BTreeSet::new());
+        let (mut fragments, current) =
+            (BTreeSet::new(), self.state.position.as_ref().map_or(0, |it| it.unit));
+        let current = Unit::new(current).prefix().to_string();
         // An update can lead to another identity, whose versions may have been passed already.
         loop {
             let known = ids.len();
@@ -68,12 +71,14 @@ impl History {
                     Kind::Erased => Vec::from_iter(value.parse::<Placeholder>().map(|it| it.id)),
                     Kind::List | Kind::Truncate => return Ok(()),
                     _ => {
-                        let rows: Vec<Row> = value
-                            .parse::<Change>()
-                            .into_iter()
-                            .flat_map(|it| [it.old_row(), Some(it.row)])
-                            .flatten()
-                            .collect();
+                        let Some(change) = value.parse::<Change>() else {
+                            // A crash has cut off a large row. It belongs to no history, and may be this person's.
+                            if !value.is_erased && !value.key().starts_with(&current) {
+                                fragments.extend(value.parts);
+                            }
+                            return Ok(());
+                        };
+                        let rows: Vec<Row> = change.old_row().into_iter().chain([change.row]).collect();
                         let own: Vec<_> = rows
                             .iter()
                             .flat_map(|row| keys.iter().map(|key| Encoded::new(row, key).id))
@@ -90,17 +95,19 @@ impl History {
                 }
                 Ok(())
             })?;
+            ids = self.linked(&text, ids)?;
             if ids.len() == known {
                 break;
             }
         }
+        values.extend(fragments.into_iter().filter(|_| !ids.is_empty()));
         let placeholders = self.placeholders(&text, &ids)?;
         Ok(ErasurePlan { table: name.clone(), values: values.into_iter().collect(), placeholders })
     }
 
     fn placeholders(&self, table: &str, ids: &BTreeSet<i64>) -> Result<Vec<Placeholder>, Error> {
         let query = "SELECT lower(hex(digest)), max(part), sum(sign) FROM derived_rows INDEXED BY derived_rows_by_id \
-            WHERE id = ? AND name = ? AND settled IS NULL GROUP BY digest";
+            WHERE id = ? AND name = ? AND settled IS NULL GROUP BY digest, sign";
         let (mut statement, mut placeholders) = (self.connection()?.prepare(query)?, Vec::new());
         for id in ids {
             let mut rows = statement.query((id, table))?;
@@ -120,14 +127,14 @@ impl History {
 
     /// Records the decision, which needs the role `notary`. The caller must then erase [`ErasurePlan::values`].
     pub async fn record_erasure(&mut self, plan: &ErasurePlan, reason: &str) -> Result<(), Error> {
-        let (ledger, mut pending, mut unit) = (self.ledger(), Pending::default(), random_unit()?);
+        let (mut draft, mut unit) = (self.draft(), Draft::new_unit()?);
         for values in plan.values.chunks(KEYS_PER_LIST) {
             let keys: Vec<_> = values.iter().map(|it| &it.key).collect();
-            pending.write(&ledger, &mut unit, (Kind::List, &plan.table), &keys).await?;
+            draft.add(&mut unit, Kind::List, &plan.table, &keys).await?;
         }
         for placeholder in &plan.placeholders {
-            pending.write(&ledger, &mut unit, (Kind::Erased, &plan.table), placeholder).await?;
+            draft.add(&mut unit, Kind::Erased, &plan.table, placeholder).await?;
         }
-        self.decide(pending, reason, Action::Erasure(unit)).await
+        self.decide(draft, reason, Action::Erasure(unit)).await
     }
 }

@@ -14,6 +14,7 @@ mod store;
 mod versions;
 mod views;
 
+pub(crate) use decisions::Draft;
 pub use erasures::ErasurePlan;
 pub use operations::StoredValue;
 pub use store::History;

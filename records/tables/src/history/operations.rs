@@ -89,7 +89,8 @@ pub(crate) fn under(
 /// The value that begins at a key of a closed unit.
 pub(crate) fn at(connection: &Connection, key: &str, closer: &Closer) -> Result<Option<Value>, Error> {
     let mut statement = connection.prepare_cached(&format!("SELECT {COLUMNS} {IN_UNIT} ORDER BY key"))?;
-    let (_, end) = range(&TABLE_ROW.root());
+    let unit = key.trim_start_matches(TABLE_ROW.prefix()).split('/').next().unwrap_or_default();
+    let (_, end) = range(&TABLE_ROW.key(format!("{unit}/")));
     let rows = statement.query(params![key, end, closer.author, closer.place.ledger, closer.place.index])?;
     Values { rows, next: None, count: 0 }.read()
 }

@@ -77,18 +77,14 @@ impl Steps<'_> {
     }
 
     fn batch(&mut self, Batch { from, to, records, .. }: Batch) -> Result<(), Error> {
-        let is_same_author = self.state.author == self.closer.author;
+        let (author, is_same_author) = (self.author().to_owned(), self.state.author == self.closer.author);
+        if self.state.batches.get(&author).is_some_and(|last| to.batch <= *last) {
+            return self.gap(&format!("batch {} of {author} is out of order, and was ignored", to.batch));
+        }
+        self.state.batches.insert(author, to.batch);
         match &self.state.position {
             None => self.state.is_late = from.batch > 0,
             Some(last) => {
-                let next = last.batch.saturating_add(1);
-                if to.batch < next || (to.batch > next && !is_same_author) {
-                    return self.gap(&format!(
-                        "batch {} of {} is out of order, and was ignored",
-                        to.batch,
-                        self.author()
-                    ));
-                }
                 if from != *last {
                     self.gap(&format!(
                         "batch {} does not continue its predecessor: the capture's position was changed",
@@ -98,6 +94,7 @@ impl Steps<'_> {
                 if !is_same_author {
                     let before = self.state.author.as_deref().unwrap_or(ANONYMOUS);
                     self.gap(&format!("the capturing principal changed from {before} to {}", self.author()))?;
+                    self.state.tables.values_mut().for_each(|table| table.is_in_doubt = true);
                 }
             }
         }
@@ -158,6 +155,7 @@ impl Steps<'_> {
 
     fn definition(&mut self, name: &TableName, new: Option<Definition>) -> Result<(), Error> {
         let Some(table) = self.state.tables.get_mut(name) else { return Ok(()) };
+        table.is_in_doubt = false;
         let was_missing = std::mem::replace(&mut table.is_missing, new.is_none());
         if was_missing == new.is_none() && (new.is_none() || new == table.definition) {
             return Ok(());
@@ -205,7 +203,7 @@ impl Steps<'_> {
                 let step = self.begin("acceptance", None, Some(&reason))?;
                 let accept = "UPDATE derived_findings SET accepted = ? WHERE accepted IS NULL AND (ledger, log_index) <= (?, ?)";
                 self.connection.execute(accept, params![step, through.ledger, through.index])?;
-                self.state.accepted_erasures = erased;
+                self.state.accepted_erasures.extend(erased);
                 baselines.iter().try_for_each(|baseline| self.baseline(baseline))
             }
         }

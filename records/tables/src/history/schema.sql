@@ -11,7 +11,7 @@ CREATE TABLE derived_rows (
   name TEXT, id INTEGER, digest BLOB, sign INTEGER, part INTEGER, born INTEGER, hidden INTEGER, settled INTEGER,
   born_by TEXT, hidden_by TEXT, row TEXT);
 CREATE INDEX derived_rows_by_id ON derived_rows (id, hidden);
-CREATE INDEX derived_rows_by_end ON derived_rows (settled, name);
+CREATE INDEX derived_rows_by_end ON derived_rows (settled, name, part);
 
 -- An update has changed the identity of a row from one of these to the other.
 CREATE TABLE derived_links (name TEXT, one INTEGER, other INTEGER, PRIMARY KEY (name, one, other)) WITHOUT ROWID;
@@ -22,6 +22,6 @@ CREATE TABLE derived_findings (
   kind TEXT, name TEXT, description TEXT, row TEXT, time TEXT, ledger TEXT, log_index INTEGER, accepted INTEGER);
 
 -- The row operations whose values are missing, or that an erasure lists.
-CREATE TABLE derived_erased (key TEXT, is_listed INTEGER, PRIMARY KEY (key, is_listed)) WITHOUT ROWID;
+CREATE TABLE derived_erased (key TEXT, is_listed INTEGER, ledger TEXT, PRIMARY KEY (key, is_listed)) WITHOUT ROWID;
 
 CREATE TABLE derived_state (state TEXT);

@@ -25,6 +25,8 @@ pub(crate) struct State {
     pub(crate) position: Option<Position>,
     /// The author of the last batch.
     pub(crate) author: Option<String>,
+    /// The number of each author's last batch, so that no other writer can make the capture's own look outdated.
+    pub(crate) batches: BTreeMap<String, i64>,
     /// The number of the last decision that counts, and of the last one that does not.
     pub(crate) decision: i64,
     pub(crate) ignored_decision: i64,
@@ -33,8 +35,8 @@ pub(crate) struct State {
     pub(crate) generation: u64,
     /// Set while the history begins later than the capture, and no list of tables was read yet.
     pub(crate) is_late: bool,
-    /// How many values that were erased without a decision are accepted.
-    pub(crate) accepted_erasures: i64,
+    /// How many values that were erased without a decision are accepted, in each ledger.
+    pub(crate) accepted_erasures: BTreeMap<String, i64>,
     pub(crate) tables: BTreeMap<TableName, Table>,
 }
 
@@ -44,6 +46,9 @@ pub(crate) struct Table {
     pub(crate) definition: Option<Definition>,
     pub(crate) is_followed: bool,
     pub(crate) is_missing: bool,
+    /// Set when another principal has written batches, until the present one records the definition. That one could have dropped
+    /// an exclusion, and an acceptance would then record the column.
+    pub(crate) is_in_doubt: bool,
     /// Whether the capture's own baseline counts. Any later one needs an acceptance.
     pub(crate) is_new: bool,
     pub(crate) baseline: Option<Baseline>,

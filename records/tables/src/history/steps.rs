@@ -211,9 +211,9 @@ impl Steps<'_> {
     /// An erasure can list only rows, so it cannot have a later run destroy other values.
     fn note_erased<'k>(&self, keys: impl Iterator<Item = &'k String>, is_listed: bool) -> Result<(), Error> {
         let mut insert =
-            self.connection.prepare_cached("INSERT OR IGNORE INTO derived_erased VALUES (?, ?)")?;
+            self.connection.prepare_cached("INSERT OR IGNORE INTO derived_erased VALUES (?, ?, ?)")?;
         for key in keys.filter(|key| key.starts_with(TABLE_ROW.prefix())) {
-            insert.execute(params![key, is_listed])?;
+            insert.execute(params![key, is_listed, self.closer.place.ledger])?;
         }
         Ok(())
     }

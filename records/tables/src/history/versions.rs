@@ -73,16 +73,10 @@ impl History {
     pub fn versions(&self, name: &TableName, conditions: &[Condition]) -> Result<Vec<Version>, Error> {
         self.check_columns(name, conditions)?;
         let (connection, table) = (self.connection()?, name.to_string());
-        let mut queue = Vec::from_iter(self.ids(name, conditions)?);
-        let (mut seen, mut changes) = (BTreeSet::new(), BTreeMap::<String, i64>::new());
+        let mut changes = BTreeMap::<String, i64>::new();
         let mut entries = connection
             .prepare("SELECT born_by, born, hidden_by, hidden FROM derived_rows INDEXED BY derived_rows_by_id WHERE id = ? AND name = ?")?;
-        let mut links = connection.prepare("SELECT other FROM derived_links WHERE one = ? AND name = ?")?;
-        while let Some(id) = queue.pop() {
-            if !seen.insert(id) {
-                continue;
-            }
-            queue.extend(links.query_map((id, &table), |row| row.get(0))?.collect::<Result<Vec<i64>, _>>()?);
+        for id in self.linked(&table, self.ids(name, conditions)?)? {
             let mut rows = entries.query((id, &table))?;
             while let Some(row) = rows.next()? {
                 for at in [0, 2] {
@@ -96,6 +90,19 @@ impl History {
         }
         let in_order = BTreeSet::from_iter(changes.into_iter().map(|(key, step)| (step, key)));
         in_order.iter().filter_map(|(step, key)| self.version(key, *step).transpose()).collect()
+    }
+
+    /// Adds every identity that updates have given these rows, or taken from them.
+    pub(super) fn linked(&self, table: &str, mut ids: BTreeSet<i64>) -> Result<BTreeSet<i64>, Error> {
+        let mut links =
+            self.connection()?.prepare("SELECT other FROM derived_links WHERE one = ? AND name = ?")?;
+        let mut queue = Vec::from_iter(ids.iter().copied());
+        while let Some(id) = queue.pop() {
+            for other in links.query_map((id, table), |row| row.get(0))? {
+                queue.extend(Some(other?).filter(|it| ids.insert(*it)));
+            }
+        }
+        Ok(ids)
     }
 
     fn ids(&self, name: &TableName, conditions: &[Condition]) -> Result<BTreeSet<i64>, Error> {

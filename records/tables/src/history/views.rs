@@ -62,6 +62,14 @@ impl History {
         let step = self.step_at(time)?;
         let columns =
             self.definition_at(name, step)?.ok_or_else(|| Error::UnknownTable(name.clone()))?.columns;
+        // No table has a zero byte. After one, psql drops the rest of the line, and would then read the rows as commands.
+        let mut write = |line: &str| match line.contains('\0') {
+            true => Err(Error::Refused(format!(
+                "the history of {name} has a zero byte, so it is not what a capture recorded"
+            ))
+            .into()),
+            false => write(line),
+        };
         let list: Vec<_> = columns.iter().map(|it| quote(&it.name)).collect();
         write(&format!(
             "\\set ON_ERROR_STOP on\n{FORMATS}\nCOPY {} ({}) FROM stdin;\n",

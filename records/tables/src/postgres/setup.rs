@@ -81,6 +81,32 @@ impl Settings {
     }
 }
 
+/// The steps without which a full replica identity would make the application's updates fail, because another publication leaves out
+/// some of the table's columns.
+pub(crate) async fn conflicts(
+    client: &Client,
+    (name, table): (&TableName, &Table),
+    own: &str,
+) -> Result<Vec<String>, Error> {
+    let query = "SELECT DISTINCT quote_ident(pubname), to_jsonb(r) ->> 'prattrs' IS NOT NULL AS has_list \
+        FROM pg_publication AS p JOIN pg_publication_tables AS t USING (pubname) \
+        LEFT JOIN pg_publication_rel AS r ON r.prpubid = p.oid AND r.prrelid = ANY($1) \
+        WHERE format('%I.%I', t.schemaname, t.tablename) = ANY($2) AND pubname <> $3 AND (p.pubupdate OR p.pubdelete) \
+        AND (to_jsonb(r) ->> 'prattrs' IS NOT NULL OR ($4 AND to_jsonb(p) ->> 'pubgencols' = 'n'))";
+    let (oids, names): (Vec<_>, Vec<_>) = table.members.iter().map(|it| (it.oid, &it.name)).unzip();
+    let has_generated = table.attributes.iter().any(|it| it.expression.is_some());
+    let step = |row: &tokio_postgres::Row| {
+        let publication: &str = row.try_get(0)?;
+        Ok(match row.try_get(1)? {
+            true => format!(
+                "-- First remove the column list of {name} from the publication {publication}, or updates will fail."
+            ),
+            false => format!("ALTER PUBLICATION {publication} SET (publish_generated_columns = stored);"),
+        })
+    };
+    client.query(query, &[&oids, &names, &own, &has_generated]).await?.iter().map(step).collect()
+}
+
 /// The statements that make PostgreSQL send the old row of each update and deletion.
 pub(crate) fn identity_statements(table: &Table) -> impl Iterator<Item = String> {
     table.without_full_identity().map(|it| format!("ALTER TABLE {} REPLICA IDENTITY FULL;", it.name))
