@@ -6,7 +6,7 @@ use crate::args::Global;
 use crate::error::{CliError, Exit};
 use crate::output::{Table, json};
 
-/// List the metrics that nodes, auditors, gateways, backups and captures of this release export
+/// List the metrics that nodes, auditors, gateways, backups and captures export
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 This command does not contact a cluster. Each node serves the metric values in Prometheus format at

@@ -39,8 +39,10 @@ fn a_signal_brings_new_certificates_into_use_and_a_bad_one_changes_nothing() {
     replace(&other, &own, &["peer.crt", "peer.key", "authority.crt"]);
     server.hang_up();
     wait_for(|| counted(r#"quorate_certificate_reloads_total{certificate="peer",result="refused"}"#));
-    let log = fs::read_to_string(own.join("log")).unwrap();
-    assert!(log.contains("tls.peer_certificate") && log.contains("the old one goes on"), "{log}");
+    // The refusal is counted before it is logged.
+    let is_refusal =
+        |line: &str| line.contains("tls.peer_certificate") && line.contains("the old one goes on");
+    wait_for(|| fs::read_to_string(own.join("log")).unwrap().lines().any(is_refusal).then_some(()));
     assert!(puts(&other));
 }
 

@@ -22,9 +22,9 @@ const REMAINDER: &str = "WITH weighted (digest, class, weight, entry, live) AS (
         UNION ALL SELECT digest, 0, sign * ((born NOT IN temp.held) - (settled NOT IN temp.held)), rowid, NULL FROM main.derived_rows \
             WHERE settled >= (SELECT min(step) FROM temp.held) AND name = ?1 \
         UNION ALL SELECT digest, 0, -1, NULL, rowid FROM temp.live WHERE name = ?1), \
-    remainder AS (SELECT sum(weight) AS surplus, max(entry) AS entry, max(live) AS live FROM weighted GROUP BY digest, class HAVING surplus <> 0) \
+    remainder AS (SELECT class, sum(weight) AS surplus, max(entry) AS entry, max(live) AS live FROM weighted GROUP BY digest, class HAVING surplus <> 0) \
     SELECT coalesce(e.id, l.id) AS id, surplus, coalesce(e.row, l.row) FROM remainder \
-    LEFT JOIN main.derived_rows AS e ON e.rowid = entry LEFT JOIN temp.live AS l ON l.rowid = live ORDER BY 1";
+    LEFT JOIN main.derived_rows AS e ON e.rowid = entry LEFT JOIN temp.live AS l ON l.rowid = live ORDER BY 1, class";
 
 pub(crate) fn reset(connection: &Connection) -> Result<(), Error> {
     Ok(connection.execute_batch(TABLES)?)
