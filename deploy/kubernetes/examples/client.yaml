@@ -9,7 +9,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: client
-          image: registry.example/quorate:0.3.0
+          image: registry.example/quorate:0.4.0
           command: [sh, -c, quorate put greeting hello && quorate get greeting]
           env:
             - {name: QUORATE_ENDPOINTS, valueFrom: {configMapKeyRef: {name: ledger-client, key: endpoints}}}

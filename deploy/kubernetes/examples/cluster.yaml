@@ -6,7 +6,7 @@ metadata:
 spec:
   origin: ledger.example/prod
   image: registry.example/quorate
-  version: 0.3.0
+  version: 0.4.0
   storage:
     size: 10Gi
   resources:

@@ -97,7 +97,7 @@ spec:
                   matchLabels: {app.kubernetes.io/name: quorate-operator, app.kubernetes.io/instance: "quorate"}
       containers:
         - name: operator
-          image: "registry.example/quorate-operator:0.3.0"
+          image: "registry.example/quorate-operator:0.4.0"
           ports:
             - {name: http, containerPort: 8080}
           livenessProbe: {httpGet: {path: /livez, port: http}, timeoutSeconds: 5, failureThreshold: 6}

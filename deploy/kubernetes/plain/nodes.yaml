@@ -86,7 +86,7 @@ spec:
       initContainers:
         # Each node sees only its own keys. A subPath mount would do that too, but becomes empty when a Secret changes.
         - name: prepare
-          image: "registry.example/quorate:0.3.0"
+          image: "registry.example/quorate:0.4.0"
           command: [sh, -euc, 'umask 077; cd "/secrets/$POD_NAME"; cp -RLf . /etc/quorate']
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
@@ -103,7 +103,7 @@ spec:
             capabilities: {drop: [ALL]}
       containers:
         - name: quorate
-          image: "registry.example/quorate:0.3.0"
+          image: "registry.example/quorate:0.4.0"
           command:
             - sh
             - -euc
@@ -142,7 +142,7 @@ spec:
             capabilities: {drop: [ALL]}
         # The node reloads its certificates, so they follow the Secret.
         - name: certificates
-          image: "registry.example/quorate:0.3.0"
+          image: "registry.example/quorate:0.4.0"
           command:
             - sh
             - -uc
