@@ -1,5 +1,5 @@
 //! Puts the page for browsers into the program if `make page` has built it. Cargo never builds it: that takes Node.js and Rust's
-//! WebAssembly target (docs/decisions/0031-the-page-verifies.md).
+//! WebAssembly target (docs/design/verification.md).
 use std::{env, error::Error, fs, io::ErrorKind, path::PathBuf};
 
 fn main() -> Result<(), Box<dyn Error>> {

@@ -314,7 +314,7 @@ paths:
     post:
       operationId: impact
       summary: List the artifacts and releases that packages, digests or advisories affect
-      description: The result is the document `impact` of `quorate impact`, whose nested objects docs/documents.md describes.
+      description: The result is the document `impact` of `quorate impact`, whose nested objects docs/reference/documents.md describes.
       parameters:
         - $ref: "#/components/parameters/ledger"
       requestBody:
@@ -356,7 +356,7 @@ paths:
     post:
       operationId: explain
       summary: Explain why up to 20 artifacts are allowed or refused
-      description: The result is the document `explanation` of `quorate explain`, whose nested objects docs/documents.md describes.
+      description: The result is the document `explanation` of `quorate explain`, whose nested objects docs/reference/documents.md describes.
       parameters:
         - $ref: "#/components/parameters/ledger"
       requestBody:

@@ -223,7 +223,7 @@ impl CliError {
                 Exit::Unverified,
                 "if nodes were replaced, ask the sender to run `quorate policy membership` on this proof, and put the file that it \
                  writes beside the proof; a forgery can look the same, so keep your policy, and do not rely on \
-                 the proof until it verifies (docs/membership-file.md)",
+                 the proof until it verifies (docs/ranges.md)",
             ),
             Self::Io { .. } => (Exit::Error, ""),
             Self::ReaderGone => (Exit::Done, ""),

@@ -3,7 +3,7 @@
 //! Contract: when an answer contradicts what was signed before, the evidence is written at once, to the directory of
 //! `--evidence-dir`, or `evidence` beside the trust store. A file is named after its contents
 //! (`evidence-LEDGER-SIZE-HASH.json`), so the same evidence is one file, and no file is ever replaced by another. Its format is that
-//! of `docs/formats.md`, 4.2; `quorate evidence verify` checks it with public keys alone.
+//! of `docs/reference/formats.md`, 4.2; `quorate evidence verify` checks it with public keys alone.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! The command line's options and messages for the membership file (`docs/membership-file.md`).
+//! The command line's options and messages for the membership file (`docs/ranges.md`).
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};

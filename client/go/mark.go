@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/client/go/internal/formats"
 )
 
-// Authority is what a put can do beyond storing its value (docs/formats.md, "Marks"). A greater one includes the lesser ones.
+// Authority is what a put can do beyond storing its value (docs/reference/formats.md, "Marks"). A greater one includes the lesser ones.
 type Authority int
 
 // The authorities.

@@ -14,7 +14,7 @@ const reasonSignatureRequired = "admin_signature_required"
 // signedRequest holds the signature of a request across its attempts. At most one of the two forms is set.
 type signedRequest struct {
 	*formats.Request
-	// bySigningKey names the author, whereas byOtherKey leaves that to the replicas (docs/formats.md, sections 1.8 and 1.12).
+	// bySigningKey names the author, whereas byOtherKey leaves that to the replicas (docs/reference/formats.md, sections 1.8 and 1.12).
 	bySigningKey []byte
 	byOtherKey   *pb.AuthorSignature
 

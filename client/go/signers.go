@@ -12,14 +12,14 @@ import (
 	pb "github.com/quorate/quorate/client/go/quoratev1"
 )
 
-// The limits of a membership file (docs/formats.md, section 4.5).
+// The limits of a membership file (docs/reference/formats.md, section 4.5).
 const (
 	maxMembershipBytes  = 16 << 20
 	maxMembershipEpochs = 1000
 )
 
 // Signers verifies receipts offline with a policy, and with the same rule for each later cosigner set that a membership file proves.
-// See docs/membership-file.md for the limits. It is safe for concurrent use.
+// See docs/ranges.md for the limits. It is safe for concurrent use.
 type Signers struct {
 	// policies begins with the given one.
 	policies []*formats.Policy

@@ -15,7 +15,7 @@ import (
 
 const concurrentLookups = 16
 
-// trailErasures proves which of the missing values were erased through the ledger's trail (docs/formats.md, section 9). Any other
+// trailErasures proves which of the missing values were erased through the ledger's trail (docs/reference/formats.md, section 9). Any other
 // then fails verification.
 func (s *session) trailErasures(ctx context.Context, missing []formats.PutID) (verify.TrailErasures, error) {
 	if len(missing) == 0 {

@@ -88,7 +88,7 @@ func Amending(keys ...string) WriteOption {
 	}
 }
 
-// amendmentMark ends the encoded attributes of an amendment (docs/formats.md, "Seals").
+// amendmentMark ends the encoded attributes of an amendment (docs/reference/formats.md, "Seals").
 const amendmentMark = "\x78\x01"
 
 func isAmendment(contents *formats.Contents) bool {

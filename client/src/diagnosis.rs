@@ -54,7 +54,7 @@ fn unavailable(outcome: Outcome, fault: Option<ConnectionFault>) -> Diagnosis<'s
         }
         (Some(ConnectionFault::CertificateExpired), _) => {
             "if the clock of this machine is right, the nodes' certificates have to be renewed \
-             (docs/operations/runbook/certificate-expired.md)"
+             (docs/operations/runbook/time.md#expired-certificate)"
         }
         (_, Outcome::Unknown) => {
             "`quorate status` shows which nodes respond; then repeat the command with the same --idempotency-key"
@@ -81,7 +81,7 @@ fn rejected(why: &Rejection) -> Diagnosis<'static> {
             "record an artifact again with `quorate notarize`; for other data, use a new key or the role writer",
         ),
         SIGNATURE_REQUIRED => Kind::Denied
-            .advise("repeat it with a credential that can sign this change; docs/operations/hardening.md lists them"),
+            .advise("repeat it with a credential that can sign this change; docs/permissions.md lists them"),
         MISSING_FROM_ARCHIVE => Kind::Conflict
             .advise("`quorate ledger verify LOCATION` checks that an erasure accounts for every missing value"),
         UNPROVEN => Kind::Unverified.advise("repeat it in 15 seconds; if it fails again, run `quorate doctor`"),
@@ -131,7 +131,7 @@ fn denied(reason: &str) -> Diagnosis<'_> {
             "ask an administrator for the role: `quorate access grant NAME --role ROLE --ledger LEDGER` gives it"
         }
         "system_ledger" => "`quorate ledger list` lists the ledgers",
-        "login_refused" => "docs/operations/jobs.md says what to do about it",
+        "login_refused" => "docs/ci.md says what to do about it",
         _ => return Kind::Denied.diagnosis().because(reason),
     };
     Kind::Denied.advise(next).because(reason)

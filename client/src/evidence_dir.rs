@@ -2,7 +2,7 @@
 //!
 //! Contract: the name of a file follows from its content (`evidence-LEDGER-SIZE-HASH.json`). So the same proof is kept
 //! once, and no proof replaces another. A file is written under another name, made durable and renamed, so that it is
-//! complete or absent. `docs/formats.md`, section 4.2, describes the format; verifying it takes only public keys.
+//! complete or absent. `docs/reference/formats.md`, section 4.2, describes the format; verifying it takes only public keys.
 
 use std::io;
 use std::path::{Path, PathBuf};

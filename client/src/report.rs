@@ -67,7 +67,7 @@ pub fn as_time<S: Serializer>(
 
 /// A free attribute of a value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[expect(missing_docs, reason = "docs/documents.md describes the fields")]
+#[expect(missing_docs, reason = "docs/reference/documents.md describes the fields")]
 pub struct Attribute {
     pub name: String,
     pub value: String,
@@ -75,7 +75,7 @@ pub struct Attribute {
 
 /// What a key holds or held: the body of `value`, and the items of `scan`, `history`, `receipt` and `inspection`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[expect(missing_docs, reason = "docs/documents.md describes the fields")]
+#[expect(missing_docs, reason = "docs/reference/documents.md describes the fields")]
 pub struct Item {
     pub key: Bytes,
     /// Of what a key holds: `present`, `never_written`, `deleted`, `expired` or `erased`. Of a write in its history:
@@ -215,7 +215,7 @@ pub const fn operation_word(kind: OpKind) -> &'static str {
 
 /// An operation of a transaction, for `tx` and `watch`.
 #[derive(Debug, Clone, Serialize)]
-#[expect(missing_docs, reason = "docs/documents.md describes the fields")]
+#[expect(missing_docs, reason = "docs/reference/documents.md describes the fields")]
 pub struct Operation {
     /// `put`, `delete` or `erase`.
     pub operation: &'static str,

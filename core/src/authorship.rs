@@ -1,4 +1,4 @@
-//! Signed requests: that the holder of a key asked for a transaction, whatever any node says (`docs/formats.md` §1.8).
+//! Signed requests: that the holder of a key asked for a transaction, whatever any node says (`docs/reference/formats.md` §1.8).
 //!
 //! Contract: a [`Signer`] exists only if its key signed `not_after` and every write shown, for a ledger of this name. A
 //! [`Statement`] also covers the author's name and the request id, whereas a [`BatchSignature`] leaves them to the replicas. The
@@ -412,7 +412,7 @@ mod tests {
     use crate::position::LogIndex;
     use crate::system::access::ed25519_key;
 
-    /// The example of `docs/formats.md`, and what the log holds of it.
+    /// The example of `docs/reference/formats.md`, and what the log holds of it.
     fn example() -> (SignedMeta, TransactionLeaf, [Operation; 3]) {
         let (request_id, not_after) = (request_id("ci", b"r").unwrap(), Micros::new(5));
         let conditions = [
@@ -472,7 +472,8 @@ mod tests {
         let signature = example().0.signature.unwrap().signature;
         for half in signature.chunks(32) {
             assert!(
-                include_str!("../../docs/formats.md").contains(&Hash::try_from(half).unwrap().to_string())
+                include_str!("../../docs/reference/formats.md")
+                    .contains(&Hash::try_from(half).unwrap().to_string())
             );
         }
     }

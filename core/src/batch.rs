@@ -1,4 +1,4 @@
-//! One signature for many requests (`docs/formats.md`, "Signed writes").
+//! One signature for many requests (`docs/reference/formats.md`, "Signed writes").
 //!
 //! A client signs the root of a Merkle tree over the requests that are ready at the same moment. Each request carries its own path,
 //! so it is committed, retried and verified without the others. Each leaf has a random nonce, so a path reveals nothing about the

@@ -7,7 +7,7 @@
 //! Only the verifier can make a verified value: raw bytes, parsed values and verified values are three
 //! different types, and code that skips a step does not compile.
 //!
-//! The formats are those of `docs/formats.md`: RFC 6962 trees, C2SP notes, checkpoints, policies and proofs,
+//! The formats are those of `docs/reference/formats.md`: RFC 6962 trees, C2SP notes, checkpoints, policies and proofs,
 //! and an ordered Merkle crit-bit tree for the present state.
 //!
 //! | to | look at |

@@ -1,5 +1,5 @@
 //! Marks and stamps: how a reader learns whether the author of a put was entitled to approve something or to lift a refusal
-//! (`docs/formats.md`, "Marks").
+//! (`docs/reference/formats.md`, "Marks").
 //!
 //! * An author adds a [`Mark`] to a put's attributes, and the leader accepts it only from a role that has the matching right.
 //! * The leader adds a [`Stamp`] to each transaction. It decides the [`Authority`] of the puts that have no mark.

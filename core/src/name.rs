@@ -1,6 +1,6 @@
 //! Names: clusters, ledgers, and the origins and key names made of them.
 //!
-//! Contract: a value of these types has the form of `docs/formats.md` ("Names"), so that an origin is one
+//! Contract: a value of these types has the form of `docs/reference/formats.md` ("Names"), so that an origin is one
 //! line of a checkpoint, a key name of a note and a path of an URL without any escaping.
 //!
 //! ```text

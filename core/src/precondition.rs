@@ -26,7 +26,7 @@
 //! | `client/python/src/transaction.rs`, `client/python/python/quorate/_transaction.py` | the method `require_…` |
 //! | `client/go/write.go`, `client/go/internal/formats/request.go` | the function and its signed number; regenerate `client/go/quoratev1` |
 //! | `ledger/tests/ledger/histories.rs`, `tests/tests/signing_keys.rs` | random and signed requests that use it |
-//! | `docs/formats.md` | the block encoding, and the digest of a signed request |
+//! | `docs/reference/formats.md` | the block encoding, and the digest of a signed request |
 
 use prost::bytes::Bytes;
 

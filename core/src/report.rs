@@ -1,4 +1,4 @@
-//! How reports write their fields in JSON (`docs/documents.md`).
+//! How reports write their fields in JSON (`docs/reference/documents.md`).
 //!
 //! IDs, indexes, sizes and hashes are strings, so that a reader whose numbers are floats loses nothing. A type that is only a report
 //! wraps such a field in [`Text`]; any other names one of these functions in `#[serde(serialize_with = "…")]`.

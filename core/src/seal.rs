@@ -1,4 +1,4 @@
-//! Seals and amendments: which writes only add to a ledger, and which need more authority (`docs/formats.md`, "Seals").
+//! Seals and amendments: which writes only add to a ledger, and which need more authority (`docs/reference/formats.md`, "Seals").
 //!
 //! * A write *adds* if it is a put without an expiry, and its key was never written or the put is an [amendment](is_amendment).
 //! * A key is *sealed* if it has been written, and the newest write of its [seal key](seal_key) is a put. The expiry of a seal is

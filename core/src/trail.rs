@@ -1,4 +1,4 @@
-//! Trails: the names of their ledgers, the freeze reason that joins them, and erasures in rotated ledgers (`docs/formats.md` §9).
+//! Trails: the names of their ledgers, the freeze reason that joins them, and erasures in rotated ledgers (`docs/reference/formats.md` §9).
 //!
 //! A rotated ledger takes no more transactions. A value in it is erased by writing an empty [stand-in](StandIn) key to the trail's
 //! control ledger, and erasing that. Only the erase operation counts, so it needs the same role and signature as any erasure, and

@@ -1,4 +1,4 @@
-# The gate for apt (docs/packages.md), for nFPM. tools/package prepares usr/, and sets the variables.
+# The gate for apt (docs/gates.md), for nFPM. tools/package prepares usr/, and sets the variables.
 name: quorate-apt
 arch: ${ARCHITECTURE}
 version: ${VERSION}

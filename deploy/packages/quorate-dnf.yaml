@@ -1,4 +1,4 @@
-# The gate for dnf (docs/packages.md), for nFPM. tools/package prepares usr/, and sets the variables.
+# The gate for dnf (docs/gates.md), for nFPM. tools/package prepares usr/, and sets the variables.
 name: quorate-dnf
 arch: ${ARCHITECTURE}
 version: ${VERSION}

@@ -1,7 +1,7 @@
 //! What a block carries: the body of a Raft entry. The Protocol Buffers messages are written by hand, so that this crate needs
 //! no generator and no network code.
 //!
-//! The block hash covers the body's bytes (`docs/formats.md`, "Block"): the proposer encodes them once, and they are carried
+//! The block hash covers the body's bytes (`docs/reference/formats.md`, "Block"): the proposer encodes them once, and they are carried
 //! verbatim. Values decode without a copy when the input is [`Bytes`].
 
 use prost::bytes::Bytes;
@@ -83,7 +83,7 @@ pub struct Request {
 /// - what is stored of it: `node/store/src/state/batch.rs`, `node/store/src/state/scrub.rs`;
 /// - how a client verifies the answer: `core/src/answer/commit.rs`;
 /// - what an author signs: `ledger/src/signatures.rs`;
-/// - `docs/formats.md`.
+/// - `docs/reference/formats.md`.
 ///
 /// It is also a new [feature](crate::features), and so is a new field of any message here: older replicas would read it as
 /// missing.

@@ -6,7 +6,7 @@
 //! anything that it would misread.
 //!
 //! The leader writes the record when a feature is needed for the first time, and refuses the request while a node has yet to
-//! say that it knows the feature (`node/src/sequencer/features.rs`, `docs/decisions/0022-features.md`).
+//! say that it knows the feature (`node/src/sequencer/features.rs`, `docs/design/consensus.md`).
 //!
 //! **A new feature** is a new last entry of [`Features::KNOWN`].
 

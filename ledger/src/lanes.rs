@@ -1,7 +1,7 @@
 //! SHA-256 of eight inputs at once, each in one lane of the processor's vectors (FIPS 180-4 §6.2).
 //!
 //! Intel's servers before Ice Lake have no instructions for SHA-256. There, eight inputs take less time this way than three do one after
-//! the other, and with AVX-512 than two. `sha2` and ring take one input at a time (docs/decisions/0036-hashing-in-lanes.md).
+//! the other, and with AVX-512 than two. `sha2` and ring take one input at a time (docs/design/ledger.md).
 
 use fearless_simd::{Level, dispatch, prelude::*, u8x32, u32x8};
 use multiversion::{multiversion, target::match_target};

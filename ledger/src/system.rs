@@ -36,7 +36,7 @@
 //! no such document.
 //!
 //! **A new kind of document** needs its key and message, an arm in `change_of` and in [`check_known`], perhaps a
-//! [`SystemChange`] that `apply.rs` makes, and a line in the tables here and in `docs/formats.md`. What follows from it
+//! [`SystemChange`] that `apply.rs` makes, and a line in the tables here and in `docs/reference/formats.md`. What follows from it
 //! in the state of the cluster is read back at start in `node/store/src/state/system_records.rs`. It is a
 //! [feature](crate::features), so that no node is stopped by it.
 //!

@@ -1,4 +1,4 @@
-//! Convicts the nodes that evidence proves guilty, and isolates them (docs/trust.md, "Convictions").
+//! Convicts the nodes that evidence proves guilty, and isolates them (docs/security.md, "Convictions").
 //!
 //! A convicted node is treated as if it had crashed: [`crate::peer`] stops communicating with it, and no quorum changes. Each
 //! node verifies the evidence itself, against the keys in its applied state. Raft is not involved, because the leader may be
@@ -123,7 +123,7 @@ impl Convictions {
             // This node may be the victim of a stolen key. Stopping sends its clients to the other nodes.
             self.node.health.fail(
                 "this node is convicted, because its key signed contradictory statements: keep its files and replace it \
-                 (docs/operations/runbook/convicted-node.md)",
+                 (docs/operations/runbook/integrity.md#convicted-node)",
             );
         }
     }

@@ -1,4 +1,4 @@
-//! Evidence that a node lied, kept as files in `evidence/` of the data directory (docs/formats.md, 4.2).
+//! Evidence that a node lied, kept as files in `evidence/` of the data directory (docs/reference/formats.md, 4.2).
 //!
 //! Contract: what two signed statements prove against their signer is written once, under a name that follows from its
 //! content, and never replaced. At most [`MAX_PER_KIND`] files of each kind are kept, so that nobody can fill the disk

@@ -93,7 +93,7 @@ def built_in(world):
     operator_key = cluster.secret("operator", "tls.key")
     world.start_writer(cluster)
     old = published(cluster)
-    manual = (world.root / "docs/operations/operator.md").read_text()
+    manual = (world.root / "docs/kubernetes.md").read_text()
     run("bash", "-eo", "pipefail", "-c", manual.split("### Changing the authority")[1].split("```")[1].split("\n", 1)[1])
     new = cluster.secret("authority", "tls.crt")
     until("clients can load both authorities", lambda: published(cluster) == old + new)

@@ -56,7 +56,7 @@ def manifests(world):
 def validation(world):
     run("kubectl", "create", "-f", "-", input=json.dumps(manifest("rules", paused=True, storage={"size": "2Gi"})))
     patch = ["kubectl", "patch", "quoratecluster/rules", "--dry-run=server", "--type=merge", "--warnings-as-errors", "-p"]
-    for block in re.findall(r"^```yaml\n(.*?)^```", (world.root / "docs/operations/operator.md").read_text(), re.S | re.M):
+    for block in re.findall(r"^```yaml\n(.*?)^```", (world.root / "docs/kubernetes.md").read_text(), re.S | re.M):
         run(*patch, block)
     for expected, spec in [
         ("must be 1, 3, 5 or 7", {"members": 4}),
@@ -85,7 +85,7 @@ def validation(world):
 def helm(world):
     # Its operator has to do the work alone, with the permissions of one namespace.
     run("kubectl", "delete", "deployment", "--all", "-n", "quorate-system")
-    next(sections(world, "docs/operations/operator.md"))
+    next(sections(world, "docs/kubernetes.md"))
     cluster = Cluster(world, "books", "books").change(access={"principals": [APP]}).ready()
     assert len(cluster.ids()) == 3
     cluster.quorate("put", "greeting", "hello")

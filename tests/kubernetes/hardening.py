@@ -23,7 +23,7 @@ def hardened(world):
     cluster = Cluster(world, "ledger").create(members=1, expose={"domain": "ledger.example"}).ready()
     assert protection(cluster) == (True, True)
     assert "offline" in dict(cluster.events())["RecoveryKey"]
-    manual = (world.root / "docs/operations/operator.md").read_text().split("## Hardening")[1].split("```")
+    manual = (world.root / "docs/kubernetes.md").read_text().split("## Hardening")[1].split("```")
     move_offline, put_back = (manual[block].split("\n", 1)[1] for block in [1, 3])
     run("bash", "-eo", "pipefail", "-c", move_offline)
     yield "a new cluster is hardened; move the recovery key offline"

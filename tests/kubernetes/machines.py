@@ -46,7 +46,7 @@ def two_machines(world):
         advice = cluster.says(f"kubectl taint node {machine}")
     commands = re.findall("`(kubectl .*?)`", advice)
     assert len(commands) == 2, advice
-    manual = (world.root / "docs/operations/operator.md").read_text()
+    manual = (world.root / "docs/kubernetes.md").read_text()
     for command in commands:
         assert re.sub(r"machine-\d+", "MACHINE", command) in manual, command
         run(*command.split())

@@ -7,8 +7,7 @@ use std::{fs, path::PathBuf, process::Command, time::Duration};
 
 use crate::{
     cluster::{Cluster, binary},
-    house::root,
-    process,
+    manual, process,
     shell::{Ran, Shell},
 };
 
@@ -38,14 +37,12 @@ pub struct ManualPage {
 }
 
 impl ManualPage {
-    /// Reads the page `docs/operations/NAME.md`.
+    /// Reads a page or one of its sections, as [`manual::read`] does.
     ///
     /// # Panics
     /// If there is none.
     pub fn read(name: &str) -> Self {
-        let path = root().join(format!("docs/operations/{name}.md"));
-        let text = fs::read_to_string(path).expect("a page of the manual");
-        Self { name: name.to_owned(), text }
+        Self { name: name.to_owned(), text: manual::read(name) }
     }
 
     /// The lines of all blocks with these words after the fence, without comments.
@@ -120,22 +117,22 @@ impl Drill {
         process::output(command.envs(self.shell.variables()), LIMIT).into()
     }
 
-    /// Runs every command of a page of the runbook, and checks that they print what the page shows. Gives all their output.
+    /// Runs every command of a section of the runbook, and checks that they print what it shows. Gives all their output.
     ///
     /// # Panics
     /// As [`Drill::commands`], or if something is not seen.
     pub fn page(&self, name: &str) -> String {
         let seen = self.commands(name);
-        ManualPage::read(&format!("runbook/{name}")).shown_in(&seen);
+        ManualPage::read(&format!("docs/operations/runbook/{name}")).shown_in(&seen);
         seen
     }
 
-    /// Runs every command of a page of the runbook, and checks that each of them exists. Gives all their output.
+    /// Runs every command of a section of the runbook, and checks that each of them exists. Gives all their output.
     ///
     /// # Panics
     /// If one does not exist.
     pub fn commands(&self, name: &str) -> String {
-        let page = ManualPage::read(&format!("runbook/{name}"));
+        let page = ManualPage::read(&format!("docs/operations/runbook/{name}"));
         let commands = page.blocks("sh");
         assert!(!commands.is_empty(), "{name} has no commands");
         let mut seen = String::new();

@@ -32,6 +32,7 @@ pub mod http;
 pub mod import_cycles;
 pub mod layers;
 pub mod life;
+pub mod manual;
 pub mod members;
 pub mod oracle;
 pub mod postgres;

@@ -92,7 +92,7 @@ impl State {
         self.0.is_empty()
     }
 
-    /// The state root (docs/formats.md, section 2), by the recursive definition.
+    /// The state root (docs/reference/formats.md, section 2), by the recursive definition.
     pub fn root(&self) -> Hash {
         let leaves: Vec<(&[bool], Hash)> = self.0.iter().map(|(bits, leaf)| (&bits[..], *leaf)).collect();
         if leaves.is_empty() { Hash::ZERO } else { state_root(&leaves, 0) }

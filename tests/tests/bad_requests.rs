@@ -10,7 +10,7 @@ use quorate_proto::v1::{
 };
 use quorate_tests::{clock, cluster::Cluster};
 
-/// Most writes of a transaction (docs/formats.md, section 1).
+/// Most writes of a transaction (docs/reference/formats.md, section 1).
 const MAX_WRITES: usize = 4_096;
 
 fn put(key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> v1::Write {

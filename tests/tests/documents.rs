@@ -4,7 +4,7 @@
 //! home. A line ends with exit code 0, or with the code that its comment names.
 //!
 //! Of `make` commands only the target is looked up in the Makefile, because this test runs within one of them.
-//! `tools/deploy-test` runs the blocks of docs/operations/three-machines.md, and tutorial.rs checks the `console` blocks.
+//! `tools/deploy-test` runs the blocks of docs/operations/deployment.md, and tutorial.rs checks the `console` blocks.
 
 use std::{
     collections::BTreeSet,
@@ -126,7 +126,7 @@ impl Drop for Machine {
 /// Pages whose blocks other tests run, and those tests.
 const RUN_ELSEWHERE: &[(&str, &str)] = &[
     ("docs/sigstore.md", "tests/scenarios/test_server.py"),
-    ("docs/attestations.md", "tests/scenarios/test_server.py"),
+    ("docs/sigstore.md", "tests/scenarios/test_server.py"),
     ("docs/http-api.md", "tests/scenarios/test_server.py"),
     ("docs/releases.md", "tests/scenarios/test_releases.py"),
     ("docs/tables.md", "tests/scenarios/test_tables.py"),
@@ -137,7 +137,7 @@ const RUN_ELSEWHERE: &[(&str, &str)] = &[
     ("docs/performance.md", "tests/tests/alone/bench.rs"),
     ("docs/reliability.md", "jepsen/tests/integration/short.rs"),
     ("docs/tutorial.md", "tests/tests/tutorial.rs"),
-    ("docs/verdicts.md", "tests/tests/verdicts.rs"),
+    ("docs/notarizing.md", "tests/tests/verdicts.rs"),
     ("docs/incidents.md", "tests/tests/incidents.rs"),
 ];
 

@@ -61,8 +61,8 @@ async fn a_disk_is_slow() {
     let drill = Drill::on(&cluster);
     let inject = format!("-e trace=fdatasync,fsync -e inject=fdatasync,fsync:{SLOW}");
     drill.program(&format!("exec strace -f -o /dev/null {inject} \"$QUORATE\" \"$@\""));
-    let seen = drill.page("slow-disk");
-    assert!(seen.contains("docs/operations/runbook/slow-disk.md"), "{seen}");
+    let seen = drill.page("disks.md#slow-disk");
+    assert!(seen.contains("docs/operations/runbook/disks.md#slow-disk"), "{seen}");
     // "Restart that node: another one leads, and the slow one follows."
     cluster.terminate(slow);
     drop(disk);
@@ -80,7 +80,7 @@ async fn a_disk_is_slow() {
     assert!(of_leader() > before, "the new leader syncs");
     drop(disk);
     drill.program("exec \"$QUORATE\" \"$@\"");
-    assert!(!drill.commands("slow-disk").contains("fail  sync latency"));
+    assert!(!drill.commands("disks.md#slow-disk").contains("fail  sync latency"));
     audit::replicas(&cluster, &client, "default").await;
 }
 
@@ -107,13 +107,13 @@ async fn a_clock_is_wrong() {
     let leads = |id| cluster.metric(id, &["quorate_is_leader "]) == 1;
     wait_until("another one leads", || !leads(wrong) && (1..=3).any(leads));
     let drill = Drill::on(&cluster);
-    let seen = drill.page("clock-wrong");
-    assert!(seen.contains("docs/operations/runbook/clock-wrong.md"), "{seen}");
+    let seen = drill.page("time.md#wrong-clock");
+    assert!(seen.contains("docs/operations/runbook/time.md#wrong-clock"), "{seen}");
     // "Set it and keep it right by NTP."
     cluster.terminate(wrong);
     cluster.start_node(wrong);
     cluster.wait_ready();
-    assert!(!Drill::on(&cluster).commands("clock-wrong").contains("fail  clock"));
+    assert!(!Drill::on(&cluster).commands("time.md#wrong-clock").contains("fail  clock"));
     write(&client, "after", SOON).await.unwrap();
     audit::replicas(&cluster, &client, "default").await;
 }
@@ -140,7 +140,7 @@ async fn the_leader_changes_often() {
     }
     // "`quorate_raft_term` rises."
     assert!(term() >= before + TIMES, "from term {before} to {}", term());
-    Drill::on(&cluster).page("leader-flapping");
+    Drill::on(&cluster).page("availability.md#leader-changes");
     // The machine is well again: the term stays.
     cluster.wait_ready();
     let (calm, count) = (term(), writers.count());
@@ -184,7 +184,7 @@ async fn more_arrives_than_can_be_written() {
     let told = drill.run("quorate put large --file large --timeout 2s");
     assert_eq!(told.code, 3, "{}", told.stderr);
     assert!(told.stderr.contains("too many requests are waiting"), "{}", told.stderr);
-    drill.page("overload");
+    drill.page("availability.md#overload");
     let during = refused();
     // "Write in batches": what was many requests is one, and fits.
     stop.store(true, Ordering::Relaxed);
@@ -245,7 +245,7 @@ async fn certificates_end() {
     };
     wait_until("the node takes them", || taken(&cluster, "server") == 1 && taken(&cluster, "peer") == 1);
     let drill = Drill::on(&cluster);
-    let page = ManualPage::read("runbook/certificate-expired");
+    let page = ManualPage::read("docs/operations/runbook/time.md#expired-certificate");
     page.shown_in(&drill.run("quorate status").stdout);
     // They end: clients refuse the node, the others go on with the connections that they have.
     wait_until("a client refuses it", || drill.run("quorate status").stdout.contains("expired"));
@@ -255,7 +255,7 @@ async fn certificates_end() {
     assert_ne!(refused.code, 0);
     assert!(refused.stderr.contains("this node's own peer certificate"), "{}", refused.stderr);
     // What the page says to do.
-    let said = drill.commands("certificate-expired");
+    let said = drill.commands("time.md#expired-certificate");
     assert!(said.contains("new"), "{said}");
     cluster.start_node(1);
     cluster.wait_ready();

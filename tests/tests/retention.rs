@@ -81,7 +81,7 @@ async fn values_are_erased_by_prefix_by_age_and_from_a_list() {
     assert_eq!(by("--older-than 0s --include-current".to_owned()).await, "c@1 person/10@1 setting@2");
     assert!(values(&ledger).await.is_superset(&["_import/x@1".to_owned(), format!("{artifact}@1")].into()));
     assert_eq!(by("--prefix _import/ --include-protected".to_owned()).await, "_import/x@1");
-    assert_eq!(run_page(&shell, "docs/operations/retention.md"), 6);
+    assert_eq!(run_page(&shell, "docs/operations/erasure.md"), 6);
 }
 
 fn nothing_is_erased_by_accident(shell: &Shell) {

@@ -10,7 +10,7 @@ use quorate_tests::{
     cluster::{Cluster, small_logs},
     drill::Drill,
     house::root,
-    http, process,
+    http, manual, process,
     shell::Ran,
 };
 
@@ -40,14 +40,14 @@ async fn a_node_is_down_then_the_majority() {
         );
     }
     cluster.kill(2);
-    drill.page("node-down");
+    drill.page("availability.md#node-down");
     let one_down = drill.run("quorate doctor --config node-1/quorate.toml");
     assert_eq!(one_down.code, 1, "{}", one_down.stdout);
-    assert!(one_down.stdout.contains("runbook/node-down.md"), "{}", one_down.stdout);
+    assert!(one_down.stdout.contains("runbook/availability.md#node-down"), "{}", one_down.stdout);
     let of_itself = drill.run("quorate doctor --config node-2/quorate.toml");
     assert!(of_itself.stdout.contains("this node is not running"), "{}", of_itself.stdout);
     cluster.kill(3);
-    drill.page("cannot-certify");
+    drill.page("availability.md#writes-fail");
     assert_eq!(drill.run("quorate status").code, 3);
 }
 
@@ -74,7 +74,7 @@ async fn a_leader_that_commits_but_cannot_certify_reports_a_stall() {
     let why = cluster.wait_unready(leader, "this leader is stalled: the certified size of ledger");
     assert!([unsigning, down].iter().all(|id| why.contains(&format!("node {id}"))), "{why}");
     assert_eq!(cluster.metric(leader, &["quorate_stalled "]), 1);
-    assert!(drill.page("leader-stalled").contains("runbook/leader-stalled.md"));
+    assert!(drill.page("availability.md#stalled-leader").contains("runbook/availability.md#stalled-leader"));
     let log = cluster.log(leader);
     assert!(log.contains("this leader is stalled"), "{log}");
     assert!(!log.contains("transferring leadership: the certified size"), "no node is healthier: {log}");
@@ -111,7 +111,7 @@ async fn a_follower_is_started_from_an_older_copy() {
 
     cluster.wait_unready(follower, "this follower is stuck: its log lacks entry");
     let drill = Drill::on(&cluster);
-    assert!(drill.page("follower-stuck").contains("runbook/follower-stuck.md"));
+    assert!(drill.page("availability.md#stuck-follower").contains("runbook/availability.md#stuck-follower"));
     let status = drill.run("quorate status -o json").document();
     let replicas = status["replicas"].as_array().unwrap();
     let lagging: Vec<_> =
@@ -129,7 +129,7 @@ async fn the_disks_are_nearly_full() {
         changed
     });
     let drill = Drill::on(&cluster);
-    drill.page("disk-full");
+    drill.page("disks.md#full-disk");
     // The page's commands did what it says, on disks that are too full for writes.
     let documents = drill.run("quorate history frozen/default --ledger _system --oldest-first -o json");
     let documents = documents.document();
@@ -165,7 +165,7 @@ async fn a_node_is_damaged_and_another_lost_its_directory() {
     assert!(bent > 3, "only {bent} files");
     cluster.start_node(1);
     cluster.wait_unready(1, "damaged");
-    drill.page("damaged-node");
+    drill.page("disks.md#damaged-node");
     assert_eq!(http::get(cluster.nodes[&1].http, "/livez").unwrap().status, 200);
     cluster.kill(1);
 }
@@ -180,7 +180,7 @@ async fn a_directory_is_lost_and_put_back() {
     fs::rename(&data, &moved).unwrap();
     cluster.start_node(1);
     cluster.wait_unready(1, "the data directory is empty");
-    drill.page("lost-data-directory");
+    drill.page("disks.md#lost-data-directory");
     cluster.kill(1);
     fs::remove_dir_all(&data).unwrap();
     fs::rename(&moved, &data).unwrap();
@@ -220,31 +220,31 @@ async fn certificates_are_renewed_while_the_nodes_run() {
 }
 
 #[test]
-fn every_page_is_in_the_index_and_is_drilled() {
-    let folder = root().join("docs/operations/runbook");
-    let index = fs::read_to_string(folder.join("README.md")).unwrap();
+fn every_fault_is_in_the_index_and_is_drilled() {
+    let index = manual::read("docs/operations/runbook/README.md");
     let drills: String = ["tests/tests/runbook.rs", "tests/tests/drills.rs", "tests/liar/tests/drills.rs"]
         .iter()
         .map(|file| fs::read_to_string(root().join(file)).unwrap())
         .collect();
-    let mut pages = BTreeSet::new();
-    for entry in fs::read_dir(folder).unwrap() {
+    let mut faults = BTreeSet::new();
+    for entry in fs::read_dir(root().join("docs/operations/runbook")).unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();
-        if name == "README.md" {
-            continue;
+        if name != "README.md" {
+            let headings = manual::headings(&manual::read(&format!("docs/operations/runbook/{name}")));
+            let sections = headings.iter().filter(|heading| heading.level == 2);
+            faults.extend(sections.map(|heading| format!("{name}#{}", heading.anchor)));
         }
-        assert!(index.contains(&format!("({name})")), "{name} is not in the index");
-        pages.insert(name.trim_end_matches(".md").to_owned());
     }
-    assert!(pages.len() >= 13, "{pages:?}");
-    for page in pages {
+    assert!(faults.len() >= 13, "{faults:?}");
+    for fault in faults {
+        assert!(index.contains(&format!("({fault})")), "{fault} is not in the index");
         assert!(
-            ["page", "commands"].iter().any(|call| drills.contains(&format!(".{call}(\"{page}\")"))),
-            "{page} has no drill"
+            ["page", "commands"].iter().any(|call| drills.contains(&format!(".{call}(\"{fault}\")"))),
+            "{fault} has no drill"
         );
-        let text = fs::read_to_string(root().join(format!("docs/operations/runbook/{page}.md"))).unwrap();
-        for part in ["## What you see", "## What it means", "## What to do"] {
-            assert!(text.contains(part), "{page} has no {part:?}");
+        let text = manual::read(&format!("docs/operations/runbook/{fault}"));
+        for part in ["**Symptom.**", "**Cause.**", "**Action.**"] {
+            assert!(text.contains(part), "{fault} has no {part:?}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Cosigner keys outside the nodes, as docs/operations/signer.md has it: in SoftHSM, and in the agent of OpenSSH.
+//! Cosigner keys outside the nodes, as docs/operations/keys.md has it: in SoftHSM, and in the agent of OpenSSH.
 
 use std::{
     fs,
@@ -127,7 +127,7 @@ async fn a_key_moves_into_a_token_and_the_cluster_outlasts_its_signer() {
     assert!(sh(&shell, "quorate status", 0).contains("it does not cosign: the signer at"));
     let found = sh(&shell, "quorate doctor --config node-1/quorate.toml", 1);
     assert!(
-        found.contains("fail signer: ") && found.contains("limitation: docs/operations/signer.md"),
+        found.contains("fail signer: ") && found.contains("limitation: docs/operations/keys.md"),
         "{found}"
     );
     assert_eq!(cluster.metric(1, &["quorate_signer_failing"]), 1);

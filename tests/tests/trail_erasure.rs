@@ -304,7 +304,7 @@ fn the_documented_erasure_finds_numbers_and_text_and_fails_if_its_query_fails() 
     let admin = operator(&cluster);
     let run = |line: &str, code, words| ends(&cluster, &admin, line, code, words);
     run(r#"quorate append '{"user":4711}' '{"user":"4711"}' '{"user":47110}'"#, 0, "");
-    let page = fs::read_to_string(quorate_tests::house::root().join("docs/operations/retention.md")).unwrap();
+    let page = fs::read_to_string(quorate_tests::house::root().join("docs/operations/erasure.md")).unwrap();
     let line = page.lines().find(|line| line.starts_with("quorate sql ")).unwrap();
     let (query, erase) = line.split_once(" | ").unwrap();
     let erase = format!("{erase} {CONFIRM}");

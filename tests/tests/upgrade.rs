@@ -66,7 +66,7 @@ fn cluster_of(old: &Path, is_older: bool) -> Cluster {
 
 /// Commands of the page that have to succeed, about a node.
 fn done(drill: &Drill, kind: &str, node: u64) -> String {
-    let commands = ManualPage::read("upgrade").blocks(kind);
+    let commands = ManualPage::read("docs/operations/upgrade.md").blocks(kind);
     assert!(!commands.is_empty(), "the page has no {kind:?}");
     let mut said = String::new();
     for command in commands {
@@ -109,7 +109,7 @@ fn wires(cluster: &Cluster) -> Vec<String> {
 }
 
 fn enable_hardening(cluster: &Cluster) -> Ran {
-    let command = ManualPage::read("upgrade").blocks("sh @harden").remove(0);
+    let command = ManualPage::read("docs/operations/upgrade.md").blocks("sh @harden").remove(0);
     Drill::on(cluster).operator().run(&format!("{command} --yes"))
 }
 
@@ -217,7 +217,7 @@ fn a_newer_format_is_refused_as_the_page_says_and_nothing_is_changed() {
         let before = folder::contents(&folder).unwrap();
         let ran = Ran::from(cluster.run_node(1));
         assert_eq!(ran.code, 1, "{}", ran.stderr);
-        ManualPage::read("upgrade").shown_in(&ran.stderr);
+        ManualPage::read("docs/operations/upgrade.md").shown_in(&ran.stderr);
         assert!(ran.stderr.contains("run the newer version") || ran.stderr.contains("newer version"));
         assert_eq!(folder::contents(&folder).unwrap(), before);
     }
@@ -293,7 +293,7 @@ async fn a_node_of_another_wire_is_refused_in_both_directions_and_seen() {
     cluster.kill(3);
     let later = Versions { oldest: SPOKEN.newest + 1, newest: SPOKEN.newest + 2 };
     let node = Later3::start(&cluster, later).await;
-    let words = ManualPage::read("upgrade").blocks("text @refused").remove(0);
+    let words = ManualPage::read("docs/operations/upgrade.md").blocks("text @refused").remove(0);
     // It calls the others, and is told; they call it (the leader has to), and find out.
     let directory_id = DirectoryId::from_bytes(&[1; 16]).unwrap();
     for id in [1, 2] {

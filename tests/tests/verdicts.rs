@@ -1,4 +1,4 @@
-//! An untrusted artifact never passes, as docs/verdicts.md describes. `supply-chain/notary/tests/rules` tests the rules themselves.
+//! An untrusted artifact never passes, as docs/notarizing.md describes. `supply-chain/notary/tests/rules` tests the rules themselves.
 
 use std::{fs, time::Duration};
 
@@ -62,7 +62,7 @@ fn the_commands_of_the_page_work() {
     let cluster = Cluster::start(1);
     let shell = Shell::of(&cluster).operator();
     run(&shell, 0, "mkdir dist && echo app > dist/app");
-    let page = fs::read_to_string(house::root().join("docs/verdicts.md")).unwrap();
+    let page = fs::read_to_string(house::root().join("docs/notarizing.md")).unwrap();
     for (_, line) in code_lines(&page).into_iter().filter(|(kind, _)| *kind == "sh") {
         run(&shell, line.split_once("exit code ").map_or(0, |(_, code)| code.parse().unwrap()), line);
     }

@@ -1,4 +1,4 @@
-# Runs the commands of docs/operations/debian.md as they are written. Sourced by tools/deploy-test.
+# Runs the commands of docs/operations/deployment.md as they are written. Sourced by tools/deploy-test.
 #
 # Each machine is a Debian system that systemd-nspawn boots, in the network of machines.sh: so the service runs under a real systemd,
 # with all its restrictions. The newer package holds the same program.
@@ -6,7 +6,7 @@
 debian_groups=()
 
 debian() {
-  say "from the package to a restore: docs/operations/debian.md"
+  say "from the package to a restore: docs/operations/deployment.md"
   if [ "$(id -u)" != 0 ]; then skip "debian: needs root"; return; fi
   have debootstrap debootstrap && have ip iproute2 && have systemd-nspawn systemd-container ||
     { skip "debian: debootstrap or systemd-container is missing and cannot be installed"; return; }
@@ -16,7 +16,7 @@ debian() {
   RELEASE=0 tools/package deb "$quorate" "$work/home" >/dev/null
   tools/package deb "$quorate" "$work/home/new" >/dev/null
   for name in "${MACHINES[@]}"; do debian_boot "$name" "$tar"; done
-  machines_blocks docs/operations/debian.md
+  machines_blocks docs/operations/deployment.md
   for block in "$work"/blocks/*.sh; do
     names="$(basename "$block" .sh | cut -d . -f 2 | tr , ' ')"
     for name in $names; do machines_run "$block" "$name"; done

@@ -1,4 +1,4 @@
-# Runs the commands of docs/operations/three-machines.md as they are written. Sourced by tools/deploy-test.
+# Runs the commands of docs/operations/deployment.md as they are written. Sourced by tools/deploy-test.
 #
 # Each machine is a network namespace with its own address and home directory; a bridge in another namespace connects them. Where
 # namespaces cannot be made, the machines are the addresses 127.0.1.1 to 127.0.1.3. A script named scp copies between them.
@@ -8,7 +8,7 @@ MACHINES=(ledger-1 ledger-2 ledger-3 client admin)
 machine_variables=()
 
 machines() {
-  say "three machines: docs/operations/three-machines.md"
+  say "three machines: docs/operations/deployment.md"
   mkdir -p "$work/bin" "$work/blocks"
   ln -s "$quorate" "$work/bin/quorate"
   machines_scp >"$work/bin/scp"
@@ -20,7 +20,7 @@ machines() {
   else
     skip "network namespaces cannot be made here: the three machines are three loopback addresses"
   fi
-  machines_blocks docs/operations/three-machines.md
+  machines_blocks docs/operations/deployment.md
   [ "$(find "$work/blocks" -name '*.sh' | wc -l)" -ge 12 ] || fail "the page has too few blocks of commands"
   for block in "$work"/blocks/*.sh; do machines_run "$block"; done
   echo "every command of the page worked; the machines were $machine_mode"

@@ -10,7 +10,7 @@ import tomllib
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-PAGES = HERE.parents[1] / "docs/operations"
+PAGES = HERE.parents[1] / "docs"
 SHIPPED = HERE.parents[1] / "deploy/monitoring"
 # Helm reads no file outside a chart.
 CHART_RULES = HERE.parents[1] / "deploy/kubernetes/chart/alerts.yml"
@@ -58,8 +58,8 @@ def check_documented(name, page):
     text = (PAGES / file).read_text("utf-8") if (PAGES / file).is_file() else ""
     anchors = [title.lower().replace(" ", "-") for title in re.findall(r"^#+ (.*)", text, re.MULTILINE)]
     if not text or (anchor and anchor not in anchors):
-        sys.exit(f"{name}: there is no docs/operations/{page}")
-    if f"`{name}`" not in (PAGES / "monitoring.md").read_text("utf-8"):
+        sys.exit(f"{name}: there is no docs/{page}")
+    if f"`{name}`" not in (PAGES / "operations/monitoring.md").read_text("utf-8"):
         sys.exit(f"{name}: add it to docs/operations/monitoring.md")
 
 
@@ -81,7 +81,7 @@ def rules(alerts, metrics, manual):
                 "        annotations:",
                 f"          summary: {json.dumps(alert['summary'])}",
                 f"          description: {json.dumps(meaning(query, metrics))}",
-                f"          runbook_url: {json.dumps(manual + '/operations/' + alert['page'])}",
+                f"          runbook_url: {json.dumps(manual + '/' + alert['page'])}",
             ]
     return "\n".join(lines) + "\n"
 

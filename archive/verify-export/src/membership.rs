@@ -1,4 +1,4 @@
-//! Reads the membership file of an export (`docs/formats.md`, section 4.5). The core verifies each change.
+//! Reads the membership file of an export (`docs/reference/formats.md`, section 4.5). The core verifies each change.
 
 use std::{error::Error, fs::File, io::Read as _, path::Path};
 

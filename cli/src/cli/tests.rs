@@ -26,10 +26,10 @@ fn the_pages_that_need_other_machines_spell_their_commands_right() {
     let pages = [
         include_str!("../../../docs/operations/backup.md"),
         include_str!("../../../docs/operations/restore.md"),
-        include_str!("../../../docs/operations/jobs.md"),
-        include_str!("../../../docs/operations/keeping-backups.md"),
-        include_str!("../../../docs/operations/quorum-loss.md"),
-        include_str!("../../../docs/operations/witness.md"),
+        include_str!("../../../docs/ci.md"),
+        include_str!("../../../docs/operations/backup.md"),
+        include_str!("../../../docs/operations/restore.md"),
+        include_str!("../../../docs/operations/auditor.md"),
     ];
     let mut commands = 0;
     for page in pages {

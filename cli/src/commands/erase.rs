@@ -43,7 +43,7 @@ docs/operations/erasure.md).
 
 With --prefix, --older-than or --file, the command erases every value that meets all the given
 conditions. It shows a count and asks once. If it is interrupted, repeat it. Selecting by prefix or
-age also requires the auditor or reader role (see docs/operations/retention.md).
+age also requires the auditor or reader role (see docs/operations/erasure.md).
 
   quorate erase --prefix person/4711/ --dry-run
   quorate erase --file values.csv
@@ -459,7 +459,7 @@ fn review(Erasure { session, scope, plan }: &Erasure<'_>, args: &BulkArgs) -> Re
     if plan.protected > 0 {
         session.output.warn(&format!(
             "left out {} that artifact verdicts, Sigstore logs, imports or appends may depend on; --include-protected \
-             selects them too (docs/operations/retention.md)",
+             selects them too (docs/operations/erasure.md)",
             text::count(plan.protected, "value")
         ));
     }
@@ -491,7 +491,7 @@ fn require_intended(plan: &TrailPlan, args: &BulkArgs) -> Result<(), CliError> {
                 "nothing was erased: the list has {} that artifact verdicts, Sigstore logs, imports or appends may depend on",
                 text::count(plan.protected, "value")
             ),
-            "remove them from the list, or add --include-protected (docs/operations/retention.md)",
+            "remove them from the list, or add --include-protected (docs/operations/erasure.md)",
         ));
     }
     let is_by_age_alone = args.prefix.is_none() && args.from.is_none() && !args.include_current;

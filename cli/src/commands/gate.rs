@@ -14,7 +14,7 @@ use crate::gate::{BreakGlassArgs, Checks, with_session};
 /// Check the package files of an apt or dnf transaction
 #[derive(Debug, Subcommand)]
 #[command(after_help = "\
-The packages quorate-apt and quorate-dnf call these commands (docs/packages.md). Each file must pass
+The packages quorate-apt and quorate-dnf call these commands (docs/gates.md). Each file must pass
 the gate policy of its repository. To check other artifacts, use `quorate authenticate --gate`.
 
   quorate gate apt --repositories repositories.toml < transaction.txt

@@ -21,7 +21,7 @@ use crate::session::{Session, online};
 In a hardened cluster, every replica verifies that each write is signed by its author, and each
 administrative change by a listed administrator key. Commands sign with the credential that they
 already use. New clusters are hardened; `enable` is the upgrade step for those of earlier releases.
-A KEY is a key ID, a unique prefix of one, or a certificate file. See docs/operations/hardening.md.
+A KEY is a key ID, a unique prefix of one, or a certificate file. See docs/permissions.md.
 
   quorate hardening enable --recovery-dir recovery
   quorate hardening enable --unsigned 3f9a01bc  # if release 0.3.0 has hardened the cluster

@@ -91,7 +91,7 @@ const COLUMNS: [&str; 16] = [
 ];
 
 pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
-    let next = "write pkg:TYPE/NAME@VERSION, a range in quotes (docs/version-ranges.md), sha256:HEX or the ID of an advisory";
+    let next = "write pkg:TYPE/NAME@VERSION, a range in quotes (docs/incidents.md), sha256:HEX or the ID of an advisory";
     let parse = |text: &String| Subject::parse(text).map_err(|error| CliError::usage(error, next));
     let named = args.name.iter().map(|name| parse_package(name));
     let subjects = args.subjects.iter().map(parse).chain(named).collect::<Result<Vec<_>, _>>()?;
@@ -166,10 +166,7 @@ fn write_vex(
 
 pub(super) fn parse_package(text: &str) -> Result<Subject, CliError> {
     let subject = Subject::parse_package(text).map_err(|error| {
-        CliError::usage(
-            error,
-            "correct the range and keep it in quotes; docs/version-ranges.md lists the forms",
-        )
+        CliError::usage(error, "correct the range and keep it in quotes; docs/incidents.md lists the forms")
     })?;
     subject.ok_or_else(|| {
         let next =

@@ -22,7 +22,7 @@ use crate::process::{program, uninterrupted};
 Creates one directory for each node, which you copy to that node's machine. It also creates
 directories for the first client (including its key), for the operator certificate, and for the
 certificate authority, whose key must not be stored on any node. Existing files are never
-overwritten. docs/operations/three-machines.md explains each step.
+overwritten. docs/operations/deployment.md explains each step.
 
 Access control is enabled by default; add principals with `quorate access`. If applications built
 for an older release must connect without a key, use --open, and enable access control later with

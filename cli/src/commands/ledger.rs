@@ -55,7 +55,7 @@ ledger has no effect.
     /// Export a frozen ledger as files that anyone can verify offline
     #[command(after_help = "\
 Writes to DIR an export of the ledger, an export of _system that proves the ledger is frozen (see
-docs/formats.md, section 7.5), and statement.json with the certified checkpoint. DIR appears only
+docs/reference/formats.md, section 7.5), and statement.json with the certified checkpoint. DIR appears only
 after everything has been written and verified. If the command is interrupted, run it again. The
 checkpoint and tiles follow c2sp.org/tlog-tiles, so any static web server can serve DIR. An object
 store is configured as for `quorate backup create`.

@@ -36,7 +36,7 @@ created from the given settings.
   quorate login --context prod < ci.key
 
 A CI job does not need a key. It logs in with an identity token from QUORATE_ID_TOKEN, --token-file,
---token-command or GitHub Actions (see docs/operations/jobs.md). Later commands renew the login
+--token-command or GitHub Actions (see docs/ci.md). Later commands renew the login
 while its source has a newer token.
 
   quorate login --token-command 'kubectl create token ci --audience \"$AUDIENCE\"'")]
@@ -166,7 +166,7 @@ fn method(global: &Global, args: &Args, contexts: &Path) -> Result<Method, CliEr
         if std::env::var_os("CI").is_some() && !io::stdin().is_terminal() {
             return Err(CliError::usage(
                 "this job has neither an identity token nor an API key (CI is set, so no person is asked)",
-                "set QUORATE_ID_TOKEN or QUORATE_API_KEY (docs/operations/jobs.md); to confirm in a browser, give --issuer",
+                "set QUORATE_ID_TOKEN or QUORATE_API_KEY (docs/ci.md); to confirm in a browser, give --issuer",
             ));
         }
     }

@@ -292,7 +292,7 @@ address. The command waits until the other nodes can reach it.
 To move all nodes at once, stop them and write the new addresses to their node directories, or to
 the directories that you will copy to their machines. The nodes connect to each other at the new
 addresses, and the first leader records them. In a hardened cluster, record them yourself by
-repeating the command without --stopped. docs/operations/moving.md explains each step.
+repeating the command without --stopped. docs/operations/members.md explains each step.
 
   quorate member move --node 1=10.1.0.1 --node 2=10.1.0.2 --node 3=10.1.0.3 \\
     --stopped node-1 node-2 node-3")]

@@ -65,7 +65,7 @@ The name of a rotated trail gives the policy of the whole trail.
     #[command(after_help = "\
 Writes quorate-ID.membership into the directory of each proof. With that file, a policy from before
 a node was replaced verifies later proofs offline, and a current policy verifies the receipts and
-ranges that former members signed. See docs/membership-file.md.
+ranges that former members signed. See docs/ranges.md.
 
   quorate policy membership receipts
   quorate policy membership old.tlog-proof march.csv")]

@@ -33,7 +33,7 @@ and authority.crt from OUT/client.
 
 The survivors' directories are not modified. The command refuses to run if a survivor is running or
 if a majority of the cluster still responds. Keep the old directories, and never start the old nodes
-again. docs/operations/quorum-loss.md explains each step.
+again. docs/operations/restore.md explains each step.
 
   quorate recover --config node-1/quorate.toml --out recovered --i-understand ledger.example/prod \\
     --node 1=ledger-1.example --node 2=ledger-4.example --node 3=ledger-5.example")]

@@ -56,7 +56,8 @@ pub(crate) fn run(_: &Global, args: &Args) -> Result<Exit, CliError> {
         tracing::warn!("metrics cannot be recorded: /metrics stays empty");
     }
     let _exporter = traces::Exporter::start(config.node.id).map_err(|problem| {
-        let next = "correct the variables OTEL_EXPORTER_OTLP_*, or unset them (docs/operations/log.md)";
+        let next =
+            "correct the variables OTEL_EXPORTER_OTLP_*, or unset them (docs/operations/monitoring.md)";
         CliError::usage(format!("traces cannot be sent: {problem}"), next)
     })?;
     block_on(serve(config, args, logging))

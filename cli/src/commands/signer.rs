@@ -15,7 +15,7 @@ use crate::process::{StopSignal, block_on};
 #[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
 The node never sees the key or the PIN. It requests each signature over a socket, using the
-ssh-agent protocol. The token must support Ed25519. docs/operations/signer.md explains each step.
+ssh-agent protocol. The token must support Ed25519. docs/operations/keys.md explains each step.
 
   quorate signer generate --module libsofthsm2.so --token quorate --pin-file pin
   quorate signer import node-1/keys/cosigner.key --module libsofthsm2.so --token quorate \\

@@ -38,7 +38,7 @@ another spelling of a package URL, or another digest of an image. Deleting the r
 restore trust; use `quorate notarize --retrust` for that. The role builder can neither record nor
 lift this status.
 
-A package URL may have a version range (docs/version-ranges.md), which also covers versions that are recorded
+A package URL may have a version range (docs/incidents.md), which also covers versions that are recorded
 later. A range belongs to an advisory, and `quorate advisory withdraw ID` lifts it.
 A package URL without a version is an error; NAME@* covers all versions.
 

@@ -46,14 +46,14 @@ A receipt does not show later untrusts. --max-age requires that its cosignatures
 --ledger that it is of that ledger.
 
 If nodes were replaced, the proofs of those changes are read from the membership file beside the
-proof (see docs/membership-file.md). Without it, the reason of the failure is unknown_signers.
+proof (see docs/ranges.md). Without it, the reason of the failure is unknown_signers.
 
 For a range, every row must be genuine and none may be missing. A genuine export of another range
 verifies too, so give the times and the --ledger that you asked for. The name of a ledger means its
 whole trail. An export that is limited to streams needs the same --stream here (see docs/ranges.md).
 
 A saved verdict also proves that nothing refused the artifact at its time (docs/offline-verdicts.md).
-A status says whether the publisher still vouches for a download (docs/release-status.md).
+A status says whether the publisher still vouches for a download (docs/releases.md).
 
   quorate verify --receipt now.tlog-proof --policy default.policy
   quorate verify app.rpm --receipt app.tlog-proof --policy default.policy

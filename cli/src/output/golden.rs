@@ -9,14 +9,14 @@ use serde::Serialize;
 use super::json::{Artifact, Bytes, Checkpoint, Item, document};
 
 /// The page of the manual about documents.
-const MANUAL: &str = include_str!("../../../docs/documents.md");
+const MANUAL: &str = include_str!("../../../docs/reference/documents.md");
 
 /// The document without its line feeds and indentation, so that goldens stay readable. Its fields have to be in the manual.
 pub(crate) fn compact<T: Serialize>(kind: &'static str, body: &T) -> String {
     let pretty = document(kind, body).unwrap_or_default();
     assert!(pretty.ends_with("}\n"), "a document ends with a newline");
     let missing = undocumented(kind, &pretty);
-    assert!(missing.is_empty(), "docs/documents.md, {kind}: {missing:?} missing");
+    assert!(missing.is_empty(), "docs/reference/documents.md, {kind}: {missing:?} missing");
     pretty.lines().map(str::trim_start).collect()
 }
 

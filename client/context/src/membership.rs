@@ -1,4 +1,4 @@
-//! Writes the membership file beside proofs, and finds it there (`docs/membership-file.md`).
+//! Writes the membership file beside proofs, and finds it there (`docs/ranges.md`).
 //!
 //! The files are untrusted. One that is missing or invalid never makes a proof fail that the policy accepts by itself.
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// search finds every record that counts for an artifact (docs/verdicts.md). It has a fixed depth, so that an untrust cannot spread
+// search finds every record that counts for an artifact (docs/notarizing.md). It has a fixed depth, so that an untrust cannot spread
 // to an unrelated artifact through a name that both share. Its result is final only if no keys are missing.
 type search struct {
 	view   *view

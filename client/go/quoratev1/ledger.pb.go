@@ -628,7 +628,7 @@ type CommitRequest struct {
 	// Number of these witnesses that must have cosigned.
 	MinWitnesses uint32 `protobuf:"varint,10,opt,name=min_witnesses,json=minWitnesses,proto3" json:"min_witnesses,omitempty"`
 	// Required if the principal has a signing key, and rejected otherwise. The 64-byte Ed25519 signature of this request,
-	// made with the key that the connection presented (docs/formats.md, section 1.8). Every put in a signed request must
+	// made with the key that the connection presented (docs/reference/formats.md, section 1.8). Every put in a signed request must
 	// include its salt.
 	Signature []byte `protobuf:"bytes,11,opt,name=signature,proto3" json:"signature,omitempty"`
 	// The signature of any other key. Required unless the caller is anonymous or its credential is declared unsigned. A
@@ -752,7 +752,7 @@ func (x *CommitRequest) GetAuthorSignature() *AuthorSignature {
 	return nil
 }
 
-// A signature of a batch of requests, and the path from one of them to the signed root (docs/formats.md, section 1.12).
+// A signature of a batch of requests, and the path from one of them to the signed root (docs/reference/formats.md, section 1.12).
 // A batch can consist of a single request.
 type AuthorSignature struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1533,7 +1533,7 @@ type GetResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The checkpoint for this response. Present if proofs were requested.
 	Checkpoint *CheckpointProof `protobuf:"bytes,1,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
-	// State proof of the key (docs/formats.md, section 2). Absent if proofs were not requested, or if the item's
+	// State proof of the key (docs/reference/formats.md, section 2). Absent if proofs were not requested, or if the item's
 	// `superseded_by` proves the result.
 	StateProof []byte `protobuf:"bytes,2,opt,name=state_proof,json=stateProof,proto3" json:"state_proof,omitempty"`
 	// The key's state and value. Absent if the key was never written.
@@ -3774,7 +3774,7 @@ type ListEpochsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The proofs in ascending order, without gaps. Empty if `from_epoch` has not begun.
 	Epochs []*EpochProof `protobuf:"bytes,1,rep,name=epochs,proto3" json:"epochs,omitempty"`
-	// Evidence against each convicted node that has not been removed (docs/formats.md, section 4.2). A client verifies it,
+	// Evidence against each convicted node that has not been removed (docs/reference/formats.md, section 4.2). A client verifies it,
 	// and then stops counting that node's cosignatures.
 	Evidence      []string `protobuf:"bytes,8,rep,name=evidence,proto3" json:"evidence,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3835,7 +3835,7 @@ type EpochProof struct {
 	Checkpoint *CheckpointProof `protobuf:"bytes,2,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	// State proof of the key `cosigners`.
 	StateProof []byte `protobuf:"bytes,3,opt,name=state_proof,json=stateProof,proto3" json:"state_proof,omitempty"`
-	// The CosignerSet with its salt and attributes (docs/formats.md, section 1.6).
+	// The CosignerSet with its salt and attributes (docs/reference/formats.md, section 1.6).
 	Item          *Item `protobuf:"bytes,4,opt,name=item,proto3" json:"item,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4800,7 +4800,7 @@ func (x *Member) GetState() string {
 // Presents a token and the key to log in with. There are two ways to bind the token to the key, so that anyone else who
 // sees the token cannot use it. The token's audience can name the key: the issuer's audience, then "#", then the
 // SHA-256 of the public key in hex. Alternatively, the client first commits the public key to `_system` and verifies
-// that commit, which is a single put of a LoginRecord under the key described in docs/formats.md, section 1.6.
+// that commit, which is a single put of a LoginRecord under the key described in docs/reference/formats.md, section 1.6.
 type LoginRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Required. A JSON Web Token (RFC 7519).
@@ -4923,7 +4923,7 @@ func (x *LoginResponse) GetOtherPrincipals() []string {
 // Evidence against one or more nodes of this cluster.
 type SubmitEvidenceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Required, at most 32 KiB. The contents of an evidence file (docs/formats.md, section 4.2). Evidence that proves
+	// Required, at most 32 KiB. The contents of an evidence file (docs/reference/formats.md, section 4.2). Evidence that proves
 	// nothing is rejected with "evidence_invalid".
 	Evidence      string `protobuf:"bytes,1,opt,name=evidence,proto3" json:"evidence,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -1,4 +1,4 @@
-//! The records of an archive's index (`docs/formats.md`, "Index of an archived ledger").
+//! The records of an archive's index (`docs/reference/formats.md`, "Index of an archived ledger").
 
 use std::io::{self, Read as _};
 

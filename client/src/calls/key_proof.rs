@@ -20,7 +20,7 @@ pub struct KeyProof {
     pub commit: LeafProof,
     /// The beginning of the requested range, or all of it.
     pub covered: KeyRange,
-    /// The state proof of `covered` (`docs/formats.md` §2.4).
+    /// The state proof of `covered` (`docs/reference/formats.md` §2.4).
     pub state_proof: Vec<u8>,
 }
 

@@ -1,4 +1,4 @@
-//! The membership file: the changes of a cluster's cosigner set, kept beside proofs (`docs/formats.md`).
+//! The membership file: the changes of a cluster's cosigner set, kept beside proofs (`docs/reference/formats.md`).
 //!
 //! Nothing here is verified. [`Signers`](crate::Signers) verifies the contents against a policy.
 

@@ -1,4 +1,4 @@
-//! Verifies checkpoints offline across membership changes (`docs/decisions/0044-proofs-outlive-machines.md`).
+//! Verifies checkpoints offline across membership changes (`docs/design/recovery.md`).
 //!
 //! A checkpoint is accepted if it satisfies the policy, or the same rule for one later cosigner set that an [`EpochChain`] reaches
 //! from the policy. The chain is never followed backwards, so keys that were retired before the policy count for nothing. A

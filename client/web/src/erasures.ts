@@ -1,5 +1,5 @@
 /**
- * Proves that values which a response leaves out were erased through their trail (docs/formats.md, section 9). `wasm/src/trails.rs`
+ * Proves that values which a response leaves out were erased through their trail (docs/reference/formats.md, section 9). `wasm/src/trails.rs`
  * asks for it, and decides which stand-in matches which value.
  */
 

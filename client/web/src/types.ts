@@ -95,7 +95,7 @@ export interface Proof {
   membership: MembershipFile | null
 }
 
-/** The proofs of a cluster's membership changes (docs/membership-file.md). */
+/** The proofs of a cluster's membership changes (docs/ranges.md). */
 export interface MembershipFile {
   /** The file name under which verifiers look for it. */
   name: string
@@ -117,7 +117,7 @@ export interface Receipt extends Proof {
 }
 
 /**
- * The status of an artifact, in the words of `quorate authenticate` (docs/verdicts.md). Only `trusted` permits its use.
+ * The status of an artifact, in the words of `quorate authenticate` (docs/notarizing.md). Only `trusted` permits its use.
  * `invalid`: a value about it cannot be read. `other_author`: it lacks an approval that the check requires.
  */
 export type Status = 'trusted' | 'untrusted' | 'unsupported' | 'unknown' | 'invalid' | 'other_author'

@@ -1,4 +1,4 @@
-/** Makes evidence with the key files of the cluster in `c/` (docs/formats.md, section 4). */
+/** Makes evidence with the key files of the cluster in `c/` (docs/reference/formats.md, section 4). */
 
 import assert from 'node:assert/strict'
 import { createHash, createPrivateKey, createPublicKey, type KeyObject, sign } from 'node:crypto'

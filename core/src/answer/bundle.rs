@@ -23,7 +23,7 @@ use crate::state_tree::{self, Query, VerifiedAnswer};
 pub struct Bundle {
     /// The commit leaf, leaf `size − 1`. Every question about the state needs it.
     pub commit: Option<LeafProof>,
-    /// State proofs (`docs/formats.md` §2), in the order of the keys asked for.
+    /// State proofs (`docs/reference/formats.md` §2), in the order of the keys asked for.
     pub state_proofs: Vec<Vec<u8>>,
     /// Transactions in any order, each once.
     pub transactions: Vec<TransactionProof>,

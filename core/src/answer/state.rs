@@ -10,7 +10,7 @@ use crate::position::{LogIndex, Micros};
 
 /// A certified checkpoint with its commit leaf, leaf `size − 1`, proven under it.
 ///
-/// One signature covers history and state: the commit leaf carries the state root (`docs/formats.md` §1).
+/// One signature covers history and state: the commit leaf carries the state root (`docs/reference/formats.md` §1).
 #[derive(Debug, Clone, Getters)]
 pub struct CertifiedState {
     /// The checkpoint.

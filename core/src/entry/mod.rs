@@ -1,6 +1,6 @@
 //! What a ledger stores: the leaves of the log, the operations of a transaction, and their digests.
 //!
-//! Contract: the encodings here are frozen (`docs/formats.md` §1); one value has exactly one encoding, and
+//! Contract: the encodings here are frozen (`docs/reference/formats.md` §1); one value has exactly one encoding, and
 //! `decode` accepts nothing else. All integers are big-endian.
 //!
 //! - [`TransactionLeaf`] and [`CommitLeaf`] are the two kinds of log leaf. A leaf of another version or type is

@@ -1,6 +1,6 @@
 //! Evidence as data, and how it is made from opened notes and verified blocks.
 //!
-//! As a file, evidence is JSON with the fields of `docs/formats.md` §4, all of them always present.
+//! As a file, evidence is JSON with the fields of `docs/reference/formats.md` §4, all of them always present.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Evidence: a portable proof that somebody lied (`docs/formats.md` §4).
+//! Evidence: a portable proof that somebody lied (`docs/reference/formats.md` §4).
 //!
 //! Contract: [`Evidence`] is text that anyone can check with public keys alone. [`Evidence::verify`] gives a
 //! [`Verdict`] or an error, and a verdict never rests on anybody's word. Only cosignatures (type 0x04) and

@@ -1,7 +1,7 @@
 //! The file of a receipt: read, made from answers, and written.
 //!
 //! The Protocol Buffers messages of the `extra` line are written by hand, because they are a frozen
-//! format of this crate and not part of an interface (`docs/formats.md` §3).
+//! format of this crate and not part of an interface (`docs/reference/formats.md` §3).
 
 use std::fmt;
 use std::str::FromStr;

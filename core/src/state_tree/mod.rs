@@ -1,6 +1,6 @@
 //! The state tree: the present state as one hash, with proofs of presence, of absence and of completeness.
 //!
-//! Contract: an ordered Merkle crit-bit tree over the keys themselves (`docs/formats.md`, "The state tree").
+//! Contract: an ordered Merkle crit-bit tree over the keys themselves (`docs/reference/formats.md`, "The state tree").
 //! Its root depends only on the set of leaves, never on the order of writes, on batches, caches or layout. A
 //! key is read as a bit string ([`Bits`]): for each byte a 1 and its 8 bits, then a final 0. So no string is a
 //! prefix of another, and the strings sort like the keys.

@@ -1,4 +1,4 @@
-//! Who may do what: the documents of `_system` about access (`docs/formats.md`, "Access").
+//! Who may do what: the documents of `_system` about access (`docs/reference/formats.md`, "Access").
 //!
 //! A *principal* is a person or a program, by one name. It is known by its *credentials*: public keys, whose secrets it proves
 //! to have in the TLS handshake of each connection. What it may do is said by *grants*, each a role on ledgers. So every change of

@@ -1,4 +1,4 @@
-//! Dropped ledgers, whose entries exist only in an archive: the system records `dropped/<name>` (`docs/formats.md`).
+//! Dropped ledgers, whose entries exist only in an archive: the system records `dropped/<name>` (`docs/reference/formats.md`).
 //!
 //! A record is written once and is final. It holds everything that nodes need to keep certifying the ledger's last
 //! checkpoint, so a restore needs nothing but `_system` for a dropped ledger.

@@ -1,4 +1,4 @@
-//! Frozen ledgers, which take no transactions: the documents `frozen/<name>` of `_system` (`docs/formats.md`).
+//! Frozen ledgers, which take no transactions: the documents `frozen/<name>` of `_system` (`docs/reference/formats.md`).
 //!
 //! A ledger is frozen while the newest document under its key says so. Each freeze and each thaw is a revision
 //! of that key and is kept permanently. It takes effect with the next block, like every change of `_system`.

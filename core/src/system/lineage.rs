@@ -1,5 +1,5 @@
 //! Which cluster a restored or recovered one continues: the documents `lineage/<n>` of `_system`
-//! (`docs/formats.md`).
+//! (`docs/reference/formats.md`).
 //!
 //! Such a cluster has an id, an origin and keys of its own, and the leaves of the cluster before it. The
 //! document is in its first transaction and is kept permanently.

@@ -1,4 +1,4 @@
-//! The system records of nodes and invitations (`docs/formats.md`, section 1.6).
+//! The system records of nodes and invitations (`docs/reference/formats.md`, section 1.6).
 //!
 //! This module checks each record by itself. Replicas check how the records may change (`quorate_ledger::registry`).
 

@@ -1,4 +1,4 @@
-//! Whether an administrator has accepted what a restore or a recovery may have lost (`docs/formats.md`, "Lineage").
+//! Whether an administrator has accepted what a restore or a recovery may have lost (`docs/reference/formats.md`, "Lineage").
 //!
 //! The first transaction of a restored or recovered cluster writes the record, and an acceptance is its only change. A certified
 //! `_system` without the record, or with an accepted one, therefore stays that way, and its proof needs no age limit.

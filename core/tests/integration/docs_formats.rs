@@ -1,4 +1,4 @@
-//! The worked example of `docs/formats.md`, recomputed: the document cannot say anything the code does not do.
+//! The worked example of `docs/reference/formats.md`, recomputed: the document cannot say anything the code does not do.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ use quorate_core::state_tree::{self, Query};
 use quorate_model::MemoryStateTree;
 use serde_json::Value;
 
-const DOCUMENT: &str = include_str!("../../../docs/formats.md");
+const DOCUMENT: &str = include_str!("../../../docs/reference/formats.md");
 const VECTOR: &str = include_str!("../vectors/ledger-1.json");
 
 /// Blocks between fences with this word after them.
@@ -200,7 +200,7 @@ fn every_line_of_the_example_is_what_the_code_computes() {
         "the document and this test name different lines"
     );
     for (name, value) in &computed.0 {
-        assert_eq!(stated[name], value, "docs/formats.md, {name}");
+        assert_eq!(stated[name], value, "docs/reference/formats.md, {name}");
     }
 }
 

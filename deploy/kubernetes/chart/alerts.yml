@@ -12,7 +12,7 @@ groups:
         annotations:
           summary: "No leader with a majority is seen: writes fail"
           description: "quorate_ready: 1 when requests may be sent here. quorate_is_leader: 1 on the leader. quorate_stalled: 1 on a leader whose pending writes are not committed, applied or certified."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/cannot-certify.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/availability.md#writes-fail"
       - alert: QuorateLeaderStalled
         expr: |-
           sum by (job) (avg_over_time(quorate_stalled[2m])) > 0.5
@@ -21,7 +21,7 @@ groups:
         annotations:
           summary: "The leader makes no progress with pending writes; its /readyz says why"
           description: "quorate_stalled: 1 on a leader whose pending writes are not committed, applied or certified."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/leader-stalled.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/availability.md#stalled-leader"
       - alert: QuorateNotCertifying
         expr: |-
           quorate_certification_lag_seconds >= 120
@@ -32,7 +32,7 @@ groups:
         annotations:
           summary: "Writes to ledger {{ $labels.ledger }} are not certified"
           description: "quorate_certification_lag_seconds: Time for which a ledger has had uncertified leaves without a newer certified checkpoint. quorate_is_leader: 1 on the leader. quorate_ready: 1 when requests may be sent here. quorate_stalled: 1 on a leader whose pending writes are not committed, applied or certified."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/cannot-certify.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/availability.md#writes-fail"
       - alert: QuorateLeaderReadOnly
         expr: |-
           quorate_read_only == 1 and quorate_is_leader == 1
@@ -42,7 +42,7 @@ groups:
         annotations:
           summary: "The leader's disk is nearly full: writes are refused"
           description: "quorate_read_only: 1 when the disk is nearly full, so that this node takes no writes. quorate_is_leader: 1 on the leader."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/disk-full.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/disks.md#full-disk"
       - alert: QuorateRootsDiffer
         expr: |-
           quorate_root_mismatch_total > 0
@@ -51,7 +51,7 @@ groups:
         annotations:
           summary: "Another member signed a root that differs from this node's"
           description: "quorate_root_mismatch_total: Roots signed by other members that differ from the ones computed here."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/diverged-node.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/integrity.md#diverged-node"
       - alert: QuorateEvidenceKept
         expr: |-
           quorate_evidence_files > 0
@@ -60,7 +60,7 @@ groups:
         annotations:
           summary: "A node lied, or its key was stolen"
           description: "quorate_evidence_files: Proofs that another node lied, kept in evidence/ of the data directory."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/kept-evidence.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/integrity.md#evidence"
       - alert: QuorateWitnessSawAnotherHistory
         expr: |-
           quorate_witness_submissions_total{result=~"other_root|not_consistent"} > 0
@@ -69,7 +69,7 @@ groups:
         annotations:
           summary: "Witness {{ $labels.witness }} cosigned another history"
           description: "quorate_witness_submissions_total: Checkpoints sent to an outside witness: accepted, conflict (it had another size; sent again), or why it failed."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/diverged-node.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/integrity.md#diverged-node"
       - alert: QuorateAuditFoundDifference
         expr: |-
           max_over_time(quorate_audit_replicas{standing="different"}[1h]) > 0
@@ -78,7 +78,7 @@ groups:
         annotations:
           summary: "A replica's root of ledger {{ $labels.ledger }} is not the auditor's"
           description: "quorate_audit_replicas: Replicas by what the last comparison found."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/diverged-node.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/integrity.md#diverged-node"
       - alert: QuorateAuditorDown
         expr: |-
           up == 0 and on (job, instance) last_over_time(quorate_audit_ready[7d])
@@ -97,7 +97,7 @@ groups:
         annotations:
           summary: "QuorateCluster {{ $labels.name }} has members whose roots differ"
           description: "quorate_operator_cluster_condition: 1 for the present status of each condition of a QuorateCluster."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/operator.md#when-roots-differ"
+          runbook_url: "file:///usr/share/doc/quorate/manual/kubernetes.md#when-roots-differ"
       - alert: QuorateClusterUnavailable
         expr: |-
           quorate_operator_cluster_condition{condition="Available",status="False"} == 1
@@ -107,7 +107,7 @@ groups:
         annotations:
           summary: "QuorateCluster {{ $labels.name }} does not serve"
           description: "quorate_operator_cluster_condition: 1 for the present status of each condition of a QuorateCluster."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/operator.md#alerts"
+          runbook_url: "file:///usr/share/doc/quorate/manual/kubernetes.md#alerts"
       - alert: QuorateGatewayVerificationFailed
         expr: |-
           quorate_gateway_verification_failures_total > 0
@@ -179,7 +179,7 @@ groups:
         annotations:
           summary: "A node does not answer"
           description: "quorate_ready: 1 when requests may be sent here."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/node-down.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/availability.md#node-down"
       - alert: QuorateNodeStopped
         expr: |-
           quorate_fault > 0
@@ -198,7 +198,7 @@ groups:
         annotations:
           summary: "A node is not ready; its /readyz says why"
           description: "quorate_ready: 1 when requests may be sent here. quorate_fault: 1 when this node has stopped because of a fault."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/node-down.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/availability.md#node-down"
       - alert: QuorateFollowerReadOnly
         expr: |-
           quorate_read_only == 1 and quorate_is_leader == 0
@@ -208,7 +208,7 @@ groups:
         annotations:
           summary: "A follower's disk is nearly full"
           description: "quorate_read_only: 1 when the disk is nearly full, so that this node takes no writes. quorate_is_leader: 1 on the leader."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/disk-full.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/disks.md#full-disk"
       - alert: QuorateDiskFillsUp
         expr: |-
           predict_linear(quorate_disk_free_bytes[6h], 86400) < 0
@@ -218,7 +218,7 @@ groups:
         annotations:
           summary: "At this rate a node's disk is full within a day"
           description: "quorate_disk_free_bytes: Free space for this node's data; the smallest of its file systems."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/disk-full.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/disks.md#full-disk"
       - alert: QuorateNodeSlow
         expr: |-
           quorate_unwell == 1 and quorate_clock_error_seconds == 0
@@ -228,7 +228,7 @@ groups:
         annotations:
           summary: "A node is much slower than the others"
           description: "quorate_unwell: 1 when this node should not lead: its clock is wrong, or it is much slower than the others. quorate_clock_error_seconds: How far the clock is from those of the other nodes, if a majority of them agrees that it is wrong."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/slow-disk.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/disks.md#slow-disk"
       - alert: QuorateClockWrong
         expr: |-
           quorate_clock_error_seconds > 0
@@ -238,7 +238,7 @@ groups:
         annotations:
           summary: "A node's clock is off by {{ $value | humanizeDuration }}"
           description: "quorate_clock_error_seconds: How far the clock is from those of the other nodes, if a majority of them agrees that it is wrong."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/clock-wrong.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/time.md#wrong-clock"
       - alert: QuorateDiskSlow
         expr: |-
           histogram_quantile(0.99, rate(quorate_log_sync_seconds_bucket[5m])) > 0.05
@@ -248,7 +248,7 @@ groups:
         annotations:
           summary: "One sync of the log in a hundred takes {{ $value | humanizeDuration }} or more"
           description: "quorate_log_sync_seconds: Time to make a group of log writes durable."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/slow-disk.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/disks.md#slow-disk"
       - alert: QuorateLeaderFlapping
         expr: |-
           max by (job) (changes(quorate_raft_term[15m])) > 4
@@ -257,7 +257,7 @@ groups:
         annotations:
           summary: "There were more than four elections in 15 minutes"
           description: "quorate_raft_term: Raft term."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/leader-flapping.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/availability.md#leader-changes"
       - alert: QuorateNodeBehind
         expr: |-
           max by (job) (quorate_raft_committed_index offset 2m) - on (job) group_right quorate_raft_applied_index > 0
@@ -267,7 +267,7 @@ groups:
         annotations:
           summary: "A node has not applied what was committed two minutes ago"
           description: "quorate_raft_committed_index: Last entry known to be committed. quorate_raft_applied_index: Last entry applied."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/slow-disk.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/disks.md#slow-disk"
       - alert: QuorateSignerFailing
         expr: |-
           quorate_signer_failing > 0
@@ -277,7 +277,7 @@ groups:
         annotations:
           summary: "The process that holds a cosigner key gives no signatures"
           description: "quorate_signer_failing: 1 while the process that holds the cosigner key gives no signatures."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/signer.md#when-the-signer-fails"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/keys.md#when-the-signer-fails"
       - alert: QuorateSignerSlow
         expr: |-
           increase(quorate_signer_skipped_total[5m]) > 0
@@ -287,7 +287,7 @@ groups:
         annotations:
           summary: "A cosigner key is too slow for the checkpoints"
           description: "quorate_signer_skipped_total: Checkpoints not cosigned because that key was slow or away."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/signer.md#how-fast-it-must-be"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/keys.md#how-fast-it-must-be"
       - alert: QuorateReleasesDoNotFit
         expr: |-
           quorate_peers_refused > 0
@@ -306,7 +306,7 @@ groups:
         annotations:
           summary: "Scrubbing found damage"
           description: "quorate_scrub_damage_total: Damage that scrubbing found."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/damaged-node.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/disks.md#damaged-node"
       - alert: QuorateSnapshotRefused
         expr: |-
           increase(quorate_snapshots_refused_total[5m]) > 0
@@ -315,7 +315,7 @@ groups:
         annotations:
           summary: "A snapshot failed verification: look at the node that sent it"
           description: "quorate_snapshots_refused_total: Received snapshots that failed verification."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/storage.md#snapshots"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/sizing.md#snapshots"
       - alert: QuorateSnapshotNotCertified
         expr: |-
           increase(quorate_snapshots_uncertified_total[5m]) > 0
@@ -324,7 +324,7 @@ groups:
         annotations:
           summary: "No majority signed a snapshot, so the Raft log is not purged"
           description: "quorate_snapshots_uncertified_total: Copies of the state that no majority signed in time; the previous snapshot stays in use."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/storage.md#snapshots"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/sizing.md#snapshots"
       - alert: QuorateCertificateExpires
         expr: |-
           quorate_certificate_expiry_seconds - time() < 30 * 86400
@@ -333,7 +333,7 @@ groups:
         annotations:
           summary: "A {{ $labels.certificate }} certificate has less than 30 days left"
           description: "quorate_certificate_expiry_seconds: When the certificate in use expires, Unix time."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/certificate-expired.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/time.md#expired-certificate"
       - alert: QuorateCredentialExpires
         expr: |-
           max by (job, kind) (quorate_credentials_expiring{kind!="short_lived_key"} or quorate_gateway_credentials_expiring) > 0
@@ -343,7 +343,7 @@ groups:
         annotations:
           summary: "Credentials of the kind {{ $labels.kind }} are due for replacement; `quorate doctor` or the log names them"
           description: "quorate_credentials_expiring: Keys and certificates that are due for replacement, by kind. quorate_gateway_credentials_expiring: TLS certificates and CAs of Sigstore signers that are due for replacement, by kind."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/certificate-expired.md#other-credentials"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/time.md#other-credentials"
       - alert: QuorateCertificateRefused
         expr: |-
           increase(quorate_certificate_reloads_total{result="refused"}[5m]) > 0
@@ -363,7 +363,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the calls fail"
           description: "quorate_calls_total: Answered calls by gRPC code."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/overload.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/availability.md#overload"
       - alert: QuorateOverLimit
         expr: |-
           increase(quorate_over_limit_total[5m]) > 0
@@ -373,7 +373,7 @@ groups:
         annotations:
           summary: "Callers keep reaching the limit {{ $labels.limit }}"
           description: "quorate_over_limit_total: What was refused because its caller, or all together, had as much as they may have."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/overload.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/availability.md#overload"
       - alert: QuorateConnectionsRefused
         expr: |-
           increase(quorate_connections_refused_total[5m]) > 0
@@ -383,7 +383,7 @@ groups:
         annotations:
           summary: "The {{ $labels.listener }} port keeps refusing connections: {{ $labels.reason }}"
           description: "quorate_connections_refused_total: Connections over the limit, or whose handshake failed."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/overload.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/availability.md#overload"
       - alert: QuorateAuditTrailIncomplete
         expr: |-
           increase(quorate_trail_records_lost_total[5m]) > 0
@@ -392,7 +392,7 @@ groups:
         annotations:
           summary: "Records are missing in _audit; the node's log has them"
           description: "quorate_trail_records_lost_total: Records that are in this node's log, and missing in _audit."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/audit-trail.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/permissions.md#the-audit-trail"
       - alert: QuorateWitnessBehind
         expr: |-
           quorate_witness_lag_seconds >= 300
@@ -403,7 +403,7 @@ groups:
         annotations:
           summary: "Witness {{ $labels.witness }} does not cosign ledger {{ $labels.ledger }}"
           description: "quorate_witness_lag_seconds: Time for which an outside witness has been behind without cosigning a newer checkpoint. quorate_is_leader: 1 on the leader."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/witness.md#what-to-watch"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/auditor.md#what-to-watch"
       - alert: QuorateAuditorBehind
         expr: |-
           quorate_audit_ready == 0

@@ -2,7 +2,7 @@
 
 # What runs the nodes:
 #   operator     a QuorateCluster with the name of the release (docs/kubernetes.md)
-#   statefulset  a StatefulSet, with Secrets that you make first (docs/operations/statefulset.md)
+#   statefulset  a StatefulSet, with Secrets that you make first (docs/kubernetes.md)
 #   none         no nodes: only the operator is installed
 mode: operator
 
@@ -16,7 +16,7 @@ cluster:
   imagePullSecrets: []
   members: 3
   # New clusters are hardened and require signed writes. This takes the permanent upgrade step for a cluster of release 0.3.0 or
-  # earlier (docs/operations/operator.md). It needs the operator. For a StatefulSet, run `quorate hardening enable`.
+  # earlier (docs/kubernetes.md). It needs the operator. For a StatefulSet, run `quorate hardening enable`.
   # signedWrites: true
   storage:
     size: 10Gi
@@ -44,7 +44,7 @@ cluster:
   #   securityContext: {runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532}
 
 # The HTTP gateway (docs/gateway.md), as the Service RELEASE-gateway on port 7480. In the mode statefulset, first create its
-# ConfigMap (docs/operations/statefulset.md).
+# ConfigMap (docs/kubernetes.md).
 gateway:
   enabled: false
   replicas: 2

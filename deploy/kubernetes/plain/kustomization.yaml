@@ -1,4 +1,4 @@
-# Three nodes without an operator. Their Secrets come first: docs/operations/statefulset.md.
+# Three nodes without an operator. Their Secrets come first: docs/kubernetes.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -166,7 +166,7 @@ pub struct MemberFile {
     pub cosigner: String,
     /// Its block key, 64 hex digits.
     pub block_key: String,
-    /// Proof that it has the cosigner key: the statement of docs/formats.md, section 3.4, signed with it, 128
+    /// Proof that it has the cosigner key: the statement of docs/reference/formats.md, section 3.4, signed with it, 128
     /// hex digits.
     pub cosigner_proof: String,
     /// The same, signed with the block key.

@@ -1,4 +1,4 @@
-//! Calls the Kubernetes API with the credentials of a service account (`docs/decisions/0038-gates.md`).
+//! Calls the Kubernetes API with the credentials of a service account (`docs/design/supply-chain.md`).
 //!
 //! A [`Mirror`] is a local copy of a collection of Kubernetes objects, kept current by a list and a watch.
 

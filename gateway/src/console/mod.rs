@@ -3,7 +3,7 @@
 //! Contract: the browser verifies what is relayed, and nothing is written to a ledger, but for a login. A node or a gateway
 //! relays without a key, so it shows what is public, and it takes no key from anybody. `quorate console` and `quorate dev` relay
 //! with the user's rights, for whoever shows the secret in the address that they print
-//! (docs/decisions/0032-no-key-goes-to-a-nodes-page.md).
+//! (docs/design/verification.md).
 //!
 //! | path below `/console/` | answer |
 //! |---|---|

@@ -1,6 +1,6 @@
 //! The state tree of a ledger as a node keeps it: little memory per key.
 //!
-//! Contract: the root and every proof are those of the plain tree over the same leaves (`docs/formats.md`, "The state tree";
+//! Contract: the root and every proof are those of the plain tree over the same leaves (`docs/reference/formats.md`, "The state tree";
 //! `quorate_core::state_tree`). Buckets do not show in them.
 //!
 //! The store has the leaves, and the first key, hash and count of each *stored bucket*: a largest complete subtree of at most

@@ -1,4 +1,4 @@
-//! The ledger `_audit`: who changed the cluster, who logged in, and who was refused (`docs/operations/audit-trail.md`).
+//! The ledger `_audit`: who changed the cluster, who logged in, and who was refused (`docs/permissions.md`).
 //!
 //! Contract: a record is a JSON object under `<kind>/<time>/node-<id>`, the word of that node. The leader writes it, for itself
 //! or for a follower, and creates the ledger with the first one. Records are kept permanently, so none holds a secret, a

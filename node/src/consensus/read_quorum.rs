@@ -2,7 +2,7 @@
 //!
 //! A leader's commit position is current if a quorum had not left its term when the read began. The node that reads collects that
 //! evidence itself, by asking voters for their terms. A follower does so while it asks the leader, and needs nobody else if the two are a
-//! quorum. Every term is read after the read began, so no clock is involved (docs/decisions/0009-openraft.md).
+//! quorum. Every term is read after the read began, so no clock is involved (docs/design/consensus.md).
 //!
 //! openraft's own round of heartbeats is the fallback. It would cost a follower a second round trip, and it waits for a heartbeat that
 //! is already in flight.

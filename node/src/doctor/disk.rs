@@ -129,7 +129,7 @@ fn space(place: &str, free: u64, all: u64, reserve: u64) -> Finding {
         free if free < reserve.saturating_mul(4) || free < all / 10 => Verdict::Warn,
         _ => Verdict::Ok,
     };
-    let next = "free some space or use a larger disk: below the reserve the node takes no writes (docs/operations/runbook/disk-full.md)";
+    let next = "free some space or use a larger disk: below the reserve the node takes no writes (docs/operations/runbook/disks.md#full-disk)";
     Finding::new(verdict, "disk space", place, found, next)
 }
 
@@ -172,7 +172,7 @@ fn latency(place: &str, mut times: Vec<Duration>) -> Finding {
     };
     let show = |time: Duration| format!("{}.{:02} ms", time.as_millis(), time.subsec_micros() / 10 % 100);
     let found = format!("{} for 4 KiB, {} at worst, of {} syncs", show(median), show(worst), times.len());
-    let next = "each write waits for this on a majority of nodes: use a faster disk (docs/operations/runbook/slow-disk.md)";
+    let next = "each write waits for this on a majority of nodes: use a faster disk (docs/operations/runbook/disks.md#slow-disk)";
     Finding::new(verdict, "sync latency", place, found, next)
 }
 

@@ -65,7 +65,7 @@ async fn signer(config: &NodeConfig) -> Option<Finding> {
     Some(match key.sign(AgentKey::TRIAL).await {
         Ok(_) => Finding::ok("signer", place, "it signs with this node's cosigner key"),
         Err(error) => {
-            Finding::fail("signer", place, format!("it {}", error.problem), "docs/operations/signer.md")
+            Finding::fail("signer", place, format!("it {}", error.problem), "docs/operations/keys.md")
         }
     })
 }

@@ -56,7 +56,8 @@ fn judged<T, E: std::fmt::Display>(
     match result {
         Ok(found) => Finding::ok(check, place, format!("it belongs to this node and cluster{}", more(found))),
         Err(error) => {
-            let next = "do not change its files; docs/operations/runbook/damaged-node.md says what to do";
+            let next =
+                "do not change its files; docs/operations/runbook/disks.md#damaged-node says what to do";
             Finding::fail(check, place, error, next)
         }
     }

@@ -14,7 +14,7 @@
 //! *Crash here:* the directory id is on disk before it is reported, a record before it is answered, and the
 //! fact that this node takes part before Raft starts. An interrupted start asks again with the same id.
 //!
-//! Cases that this does not detect: `docs/decisions/0012-a-lost-directory.md`.
+//! Cases that this does not detect: `docs/design/consensus.md`.
 
 use std::{
     collections::BTreeMap,

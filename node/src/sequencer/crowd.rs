@@ -2,7 +2,7 @@
 //!
 //! Many callers who each wait for their answer fall into groups, and each group gets a block. With processors to spare that is
 //! good: the stages of a write overlap. Without, it only repeats what a block costs whatever its size, and callers are answered
-//! sooner if they share one (docs/decisions/0035-a-block-waits-for-a-crowd.md).
+//! sooner if they share one (docs/design/consensus.md).
 //!
 //! Contract: few callers never wait, and nobody does without [`Strain`]. Many wait for the blocks in flight, and then for at most
 //! [`PATIENCE`].

@@ -8,7 +8,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
 use crate::{consensus::Isolation, stages::Stages};
 
-/// Maximum ledgers per block (docs/formats.md).
+/// Maximum ledgers per block (docs/reference/formats.md).
 const MAX_LEDGERS: usize = 64;
 
 /// Why a request was not sequenced.

@@ -454,7 +454,7 @@ fn copy_tree(from: &Path, to: &Path) -> Result<(), ContinueError> {
     Ok(())
 }
 
-const RUNBOOK: &str = "docs/operations/runbook/convicted-node.md";
+const RUNBOOK: &str = "docs/operations/runbook/integrity.md#convicted-node";
 
 /// Rejects several survivors if one of them is convicted, or if two have committed different blocks at one height.
 fn check_one_history(cluster: ClusterId, logs: &[(u64, &LogStore)]) -> Result<(), ContinueError> {

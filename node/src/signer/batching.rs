@@ -2,7 +2,7 @@
 //! waits for certificates.
 //!
 //! Each round of signing costs a sync, a message to every member and verification there. For blocks that come one at a
-//! time, that would be more work than everything else together (docs/decisions/0007-lazy-cosignatures.md). So all
+//! time, that would be more work than everything else together (docs/design/ledger.md). So all
 //! checkpoints that arrive within the delay are signed in one round, every one of them and in order. Whoever waits for
 //! a certificate, or is about to, pauses batching for a second *before* the block is made. The other nodes are told
 //! too, so that they know before the block's checkpoint reaches them.

@@ -6,7 +6,7 @@
 //! after [`DEFERRED_FOR`].
 //!
 //! Statements are durable and have their time before they arrive here, so they may be signed in any order without contradicting each
-//! other (docs/decisions/0007-lazy-cosignatures.md).
+//! other (docs/design/ledger.md).
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},

@@ -310,7 +310,7 @@ mod tests {
         SigningGuard::open(log).unwrap()
     }
 
-    /// Rule 2 of docs/trust.md, with its crash: the disk is as it was when the signature was handed out.
+    /// Rule 2 of docs/security.md, with its crash: the disk is as it was when the signature was handed out.
     #[tokio::test]
     async fn what_was_signed_before_a_crash_binds_after_it() {
         let home = tempfile::tempdir().unwrap();

@@ -46,7 +46,7 @@ const SENT_PER_ENTRY: u64 = 350;
 const SINGLE_PER_SECOND: u64 = 5_000;
 const BATCHED_PER_SECOND: u64 = 38_000;
 /// The cache of the state tree that the plan counts, and what a key takes in it besides its own bytes, of which it may share some with
-/// its neighbours (docs/operations/storage.md).
+/// its neighbours (docs/operations/sizing.md).
 const CACHE_BYTES: u64 = 128 * MIB;
 const CACHED_PER_KEY: u64 = 55;
 /// The size from which ledgers should be rotated, because replacing a node takes hours. A recommendation.

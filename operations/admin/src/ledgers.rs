@@ -6,7 +6,7 @@ use serde::Serialize;
 
 /// The document `ledgers`.
 #[derive(Debug, Serialize)]
-#[expect(missing_docs, reason = "docs/documents.md describes the fields")]
+#[expect(missing_docs, reason = "docs/reference/documents.md describes the fields")]
 pub struct Listing {
     pub ledgers: Vec<Ledger>,
     /// Whether the registry in `_system` proves names, keys and freeze states. Sizes are reported by one node.
@@ -15,7 +15,7 @@ pub struct Listing {
 
 /// A ledger in a [`Listing`].
 #[derive(Debug, Serialize)]
-#[expect(missing_docs, reason = "docs/documents.md describes the fields")]
+#[expect(missing_docs, reason = "docs/reference/documents.md describes the fields")]
 pub struct Ledger {
     pub name: String,
     pub origin: String,
@@ -34,7 +34,7 @@ pub struct Ledger {
 
 /// The last decision of an operator.
 #[derive(Debug, Serialize)]
-#[expect(missing_docs, reason = "docs/documents.md describes the fields")]
+#[expect(missing_docs, reason = "docs/reference/documents.md describes the fields")]
 pub struct Freeze {
     pub frozen: bool,
     pub reason: String,

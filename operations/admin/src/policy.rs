@@ -41,7 +41,7 @@ impl Diagnose for PolicyError {
 }
 
 #[derive(Debug, Serialize)]
-#[expect(missing_docs, reason = "docs/documents.md describes the fields")]
+#[expect(missing_docs, reason = "docs/reference/documents.md describes the fields")]
 pub struct Key {
     pub name: String,
     pub vkey: String,
@@ -49,7 +49,7 @@ pub struct Key {
 
 /// The document `policy`.
 #[derive(Debug, Serialize)]
-#[expect(missing_docs, reason = "docs/documents.md describes the fields")]
+#[expect(missing_docs, reason = "docs/reference/documents.md describes the fields")]
 pub struct Report {
     pub files: Vec<String>,
     pub fingerprint: String,

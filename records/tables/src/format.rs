@@ -1,4 +1,4 @@
-//! The keys and values that captures and decisions write (`docs/formats.md`, "Captured tables").
+//! The keys and values that captures and decisions write (`docs/reference/formats.md`, "Captured tables").
 //!
 //! Row operations are grouped into *units*: a PostgreSQL transaction, a baseline, or the rows of a decision. A unit can span many of
 //! the ledger's transactions, and counts only once a record closes it. Keys hold counters and table names, and never data.

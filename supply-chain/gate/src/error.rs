@@ -29,7 +29,7 @@ pub enum ConfigError {
 impl Diagnose for ConfigError {
     fn diagnose(&self) -> Diagnosis<'_> {
         Kind::Config
-            .advise("docs/gates.md describes gate policies, and docs/packages.md the list of repositories")
+            .advise("docs/gates.md describes gate policies, and docs/gates.md the list of repositories")
     }
 }
 

@@ -1,5 +1,8 @@
 //! The document `gate`: what one or several policies have decided, as every interface reports it.
-#![expect(missing_docs, reason = "docs/documents.md describes the fields, and a test compares them with it")]
+#![expect(
+    missing_docs,
+    reason = "docs/reference/documents.md describes the fields, and a test compares them with it"
+)]
 
 use quorate_client::report::Checkpoint;
 use quorate_notary::Artifacts;

@@ -35,7 +35,7 @@ impl Diagnose for Error {
                 "`quorate explain ARTIFACT` shows why; only a notary or an administrator can lift it, with `quorate notarize ARTIFACT --retrust`",
             ),
             Self::TooLarge { .. } => Kind::Refused
-                .advise("a notary removes the excess with `quorate retract` (docs/verdicts.md#limits)")
+                .advise("a notary removes the excess with `quorate retract` (docs/notarizing.md#limits)")
                 .because("invalid_argument"),
             Self::NoSuchDocument { .. } => Kind::NotFound.advise("`quorate explain ARTIFACT` lists its documents"),
             Self::SbomChanged(_) => Kind::Unverified.advise("`quorate history KEY` shows when; `quorate notarize ARTIFACT --sbom FILE` attaches it again"),
@@ -103,7 +103,7 @@ impl Diagnose for SourceError {
             Self::InvalidRevision(_) => "name a commit, a branch, a tag, or a range such as v1.0..v1.1",
             Self::InvalidPackage(_) => "write pkg:TYPE/NAME@VERSION, such as pkg:pypi/six@1.16.0",
             Self::InvalidRange { .. } => {
-                "correct the range and keep it in quotes; docs/version-ranges.md lists the forms"
+                "correct the range and keep it in quotes; docs/incidents.md lists the forms"
             }
             Self::MissingPath(scheme) => &format!("write {scheme}://PATH"),
             Self::NothingFound(_) => {

@@ -26,7 +26,10 @@ use crate::signer::rule::Rule;
 /// The document `sigstore_entries`, with the fields that only an untrust has.
 #[derive(Debug, Default, Serialize)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "docs/documents.md describes the fields, and a test compares them with it")]
+#[expect(
+    missing_docs,
+    reason = "docs/reference/documents.md describes the fields, and a test compares them with it"
+)]
 pub struct Consequences {
     pub entries: Vec<LoggedEntry>,
     pub artifacts: Vec<SignedArtifact>,

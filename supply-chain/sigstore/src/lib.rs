@@ -1,7 +1,7 @@
 //! Sigstore on a Quorate ledger: a Rekor v2 transparency log, the verification of bundles, and in-toto attestations.
 //!
 //! A Sigstore log needs other leaves and another origin than a ledger's own log, so it is a second Merkle tree that is stored in a
-//! ledger (`docs/decisions/0037-a-sigstore-log-in-a-ledger.md`). Every read is verified by the client library.
+//! ledger (`docs/design/supply-chain.md`). Every read is verified by the client library.
 //!
 //! | To do this | use this |
 //! |---|---|

@@ -1,5 +1,8 @@
 //! The JSON reports about attestations and signers, as every interface shows them.
-#![expect(missing_docs, reason = "docs/documents.md describes the fields, and a test compares them with it")]
+#![expect(
+    missing_docs,
+    reason = "docs/reference/documents.md describes the fields, and a test compares them with it"
+)]
 
 use quorate_base::time::rfc3339;
 use serde::Serialize;

@@ -1,4 +1,4 @@
-//! The status of a product's releases, as static files that customers check without an account (`docs/release-status.md`).
+//! The status of a product's releases, as static files that customers check without an account (`docs/releases.md`).
 //!
 //! A status counts only if the publisher has signed it and the cluster has certified it, so neither a web server, nor a writer of the
 //! ledger, nor the publisher's key alone can forge one.

@@ -2,7 +2,7 @@
 //!
 //! Contract: the crate is pure, and no input makes it panic. A range is stored as a `vers` string
 //! (<https://github.com/package-url/vers-spec>) that holds its whole meaning. A version that cannot be compared is never outside
-//! a range. `docs/version-ranges.md` describes the syntax and the rules.
+//! a range. `docs/incidents.md` describes the syntax and the rules.
 //!
 //! An `ecosystem` is the type of a package URL. One whose order is not known has lists of versions, `*`, and intervals in the order
 //! of SemVer.

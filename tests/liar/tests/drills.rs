@@ -119,13 +119,15 @@ async fn a_stolen_cosigner_key_is_found_out_and_counts_for_nothing() {
     stage.cluster.wait_unready(VICTIM, "this node is convicted");
     put(&stage.honest("writer").ledger("default"), "k", "without it").await;
     let drill = Drill::on(&stage.cluster);
-    drill.page("stolen-key");
-    drill.page("kept-evidence");
-    assert!(drill.page("convicted-node").contains("verify the evidence, then replace that node"));
+    drill.page("integrity.md#stolen-key");
+    drill.page("integrity.md#evidence");
+    assert!(
+        drill.page("integrity.md#convicted-node").contains("verify the evidence, then replace that node")
+    );
 
     // What the page says to do: `_system/cosigners` first, then the node.
     assert_eq!(stage.cluster.new_node(), 4);
-    let steps = ManualPage::read("runbook/stolen-key").blocks("sh @operator");
+    let steps = ManualPage::read("docs/operations/runbook/integrity.md#stolen-key").blocks("sh @operator");
     let (change, policy): (Vec<String>, Vec<String>) =
         steps.into_iter().partition(|command| command.contains("member"));
     done(&Drill::on(&stage.cluster).operator(), &change);
@@ -194,8 +196,8 @@ async fn a_cluster_is_recovered_after_a_follower_applied_a_forked_block() {
     stage.cluster.wait_unready(leader, "this node is convicted");
     stage.cluster.wait_unready(VICTIM, "diverged: ledger");
     let drill = Drill::on(&stage.cluster);
-    let seen = drill.page("diverged-node");
-    assert!(seen.contains("diverged-node.md"), "the doctor does not name the page: {seen}");
+    let seen = drill.page("integrity.md#diverged-node");
+    assert!(seen.contains("integrity.md#diverged-node"), "the doctor does not name the page: {seen}");
     // One signer remains, and the threshold does not fall.
     let write = Transaction::new().put("k", "lost").timeout(Duration::from_secs(2));
     assert!(writer.ledger("default").commit(write).await.is_err());

@@ -174,7 +174,7 @@ pub(super) async fn nodes_move() -> Tally {
 
 /// The commands of the page about moving that are for somebody.
 fn commands<const N: usize>(kind: &str) -> [String; N] {
-    let commands = ManualPage::read("moving").blocks(kind);
+    let commands = ManualPage::read("docs/operations/members.md#moving-to-other-addresses").blocks(kind);
     commands.try_into().unwrap_or_else(|other| panic!("{kind}: there are other commands: {other:?}"))
 }
 

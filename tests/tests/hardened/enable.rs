@@ -133,7 +133,7 @@ fn the_commands_of_the_page_work() {
     issue_operator(&cluster, "operator-2");
     let successor = issue_operator(&cluster, "operator-3");
     let drill = Drill::on(&cluster).operator();
-    for command in ManualPage::read("hardening").blocks("sh @operator") {
+    for command in ManualPage::read("docs/permissions.md#hardening").blocks("sh @operator") {
         done(drill.run(&command.replace("hardening enable", "hardening enable --yes")));
     }
     assert_eq!(shown_keys(&successor), ["operator valid"]);

@@ -13,7 +13,7 @@ use crate::error::{CliError, Exit};
 /// Convert a backup to open formats: JSON lines, tiles and checkpoints
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The backup is verified first. docs/formats.md describes the exported files, and
+The backup is verified first. docs/reference/formats.md describes the exported files, and
 core/examples/verify_export.rs verifies them without the quorate binary.
 
   quorate backup export /backup/prod --out export --policy default.policy")]

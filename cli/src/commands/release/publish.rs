@@ -18,7 +18,7 @@ use crate::session::online;
 #[command(after_help = "\
 Writes PRODUCT.status, which customers check with `quorate verify --status`. The first run also
 creates the signing key, the status ledger and PRODUCT.trust, which customers need. Only approved
-releases are listed, and one that was listed stays listed (docs/release-status.md).
+releases are listed, and one that was listed stays listed (docs/releases.md).
 
 A status expires. Leave --follow running, or repeat the command well within half of --valid-for.
 

@@ -49,12 +49,12 @@ impl Diagnose for LoginError {
             Self::Malformed(_) => "give the token file or variable that the CI system provides",
             Self::GitHub(_) => "the job needs `permissions: { id-token: write }`",
             Self::Command(_) => "run the command by itself, with AUDIENCE set; it must print only the token",
-            Self::Provider { .. } => "try again; docs/operations/sso.md lists what the provider must allow",
+            Self::Provider { .. } => "try again; docs/operations/login.md lists what the provider must allow",
             Self::NoNewToken | Self::State(_) => "log in again with a new token",
             Self::Foreign(_) | Self::OtherCluster(_) | Self::Locked => "log in again",
             Self::TokenUsed => "restart the job to get a new token from the CI system",
             Self::NotAccepted => {
-                "an administrator sees which (`quorate access issuer list`); docs/operations/jobs.md explains it"
+                "an administrator sees which (`quorate access issuer list`); docs/ci.md explains it"
             }
         };
         Kind::Config.advise(next)

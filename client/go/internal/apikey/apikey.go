@@ -1,4 +1,4 @@
-// Package apikey reads API keys and signing keys (docs/formats.md, section 1.6).
+// Package apikey reads API keys and signing keys (docs/reference/formats.md, section 1.6).
 package apikey
 
 import (

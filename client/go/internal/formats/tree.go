@@ -1,4 +1,4 @@
-// Package formats implements docs/formats.md, whose section numbers the comments cite. It performs no I/O and reads no clock.
+// Package formats implements docs/reference/formats.md, whose section numbers the comments cite. It performs no I/O and reads no clock.
 //
 // It shares no code with the Rust implementation, so that each checks the other.
 package formats

@@ -329,7 +329,7 @@ func TestDeepestTree(t *testing.T) {
 	})
 }
 
-// The example in docs/formats.md, section 1.8.
+// The example in docs/reference/formats.md, section 1.8.
 func TestSignedRequest(t *testing.T) {
 	contents := Contents{bytes.Repeat([]byte{2}, SaltLen), []byte("a"), []byte("v")}
 	request := Request{

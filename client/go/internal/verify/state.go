@@ -1,4 +1,4 @@
-// Package verify checks the responses of nodes under a certified checkpoint (docs/formats.md, section 5). It performs no I/O.
+// Package verify checks the responses of nodes under a certified checkpoint (docs/reference/formats.md, section 5). It performs no I/O.
 //
 // Every result comes from proven bytes. The decoded fields that nodes add for plain gRPC clients are never read.
 package verify

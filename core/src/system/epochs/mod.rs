@@ -1,7 +1,7 @@
 //! The chain of cosigner sets: from the replicas that a policy names to the present ones.
 //!
 //! Contract: a cluster's cosigner set is the document under the key `cosigners` of its ledger `_system`
-//! (`docs/formats.md`). Each change of it counts the epoch up by one. An [`EpochChain`] begins with a policy
+//! (`docs/reference/formats.md`). Each change of it counts the epoch up by one. An [`EpochChain`] begins with a policy
 //! and moves from one set to the next by an [`EpochLink`]: a checkpoint of `_system` whose state holds the next
 //! document, signed by a quorum of the old set *and* by a quorum of the new one. So whoever trusts the old set
 //! can trust the new one, and nobody outside of both can make a link.

@@ -1,4 +1,4 @@
-//! What an administrator signs, and the keys that verify it (`docs/formats.md`, "Hardened clusters").
+//! What an administrator signs, and the keys that verify it (`docs/reference/formats.md`, "Hardened clusters").
 
 use prost::{Message, bytes::Bytes};
 

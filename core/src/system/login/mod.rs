@@ -1,5 +1,5 @@
 //! Logging in with the token of an identity provider (OpenID Connect), as the jobs of a build server do: which tokens a cluster
-//! accepts, and the documents of `_system` about it (`docs/formats.md`, "Access").
+//! accepts, and the documents of `_system` about it (`docs/reference/formats.md`, "Access").
 //!
 //! Whoever sees a token could use it, and nodes may lie. So a token is tied to a key before a node sees it: its audience names
 //! the key, or the key was announced in `_system` under the [`TokenId`], of which the first announcement counts. The token buys a

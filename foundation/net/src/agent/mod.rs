@@ -1,4 +1,4 @@
-//! A key in another process, behind the ssh-agent protocol (docs/operations/signer.md).
+//! A key in another process, behind the ssh-agent protocol (docs/operations/keys.md).
 //!
 //! Contract: the agent is not trusted. Every question to it has a deadline, every answer a largest size, and a signature
 //! leaves [`AgentKey`] only after it was verified. [`protocol`] has the messages of both sides.

@@ -1,4 +1,4 @@
-//! Rule 6 of docs/trust.md: which blocks a follower takes, and what it keeps of a leader that signs two.
+//! Rule 6 of docs/security.md: which blocks a follower takes, and what it keeps of a leader that signs two.
 
 use quorate_core::{
     block::BlockKey,

@@ -30,7 +30,7 @@ const SPACE: u64 = 1 << 30;
 
 const HARDENING_TIMEOUT: Duration = Duration::from_secs(3);
 
-const NODE_DOWN: &str = "docs/operations/runbook/node-down.md";
+const NODE_DOWN: &str = "docs/operations/runbook/availability.md#node-down";
 
 /// The document `doctor`. A check that cannot be made is a finding too.
 #[derive(Debug, Default, Serialize)]
@@ -198,7 +198,7 @@ fn reported(name: &str, status: &Status, asked: (u64, u64)) -> Vec<Finding> {
     if !status.fault.is_empty() {
         let next = match status.trouble() {
             Trouble::FileMissing => "put the file back on its machine",
-            _ => "docs/operations/runbook/damaged-node.md, or diverged-node.md if it says so",
+            _ => "docs/operations/runbook/disks.md#damaged-node, or integrity.md#diverged-node if it says so",
         };
         found.push(Finding::fail("fault", name, &status.fault, next));
     }
@@ -211,13 +211,12 @@ fn reported(name: &str, status: &Status, asked: (u64, u64)) -> Vec<Finding> {
         found.push(Finding::fail("refused", name, format!("does not talk to {}", peer.why), next));
     }
     for node in &status.convicted_nodes {
-        let next = "verify the evidence, then replace that node (docs/operations/runbook/convicted-node.md)";
+        let next = "verify the evidence, then replace that node (docs/operations/runbook/integrity.md#convicted-node)";
         found.push(Finding::fail("conviction", name, format!("has convicted node {node}"), next));
     }
     if status.evidence_files > 0 {
         let kept = format!("{} files in {} on its machine", status.evidence_files, status.evidence_dir);
-        let next =
-            "copy them away, then `quorate evidence verify FILE` (docs/operations/runbook/kept-evidence.md)";
+        let next = "copy them away, then `quorate evidence verify FILE` (docs/operations/runbook/integrity.md#evidence)";
         found.push(Finding::fail("evidence of a lie", name, kept, next));
     }
     found.push(clocks(name, status.time, asked));
@@ -225,7 +224,7 @@ fn reported(name: &str, status: &Status, asked: (u64, u64)) -> Vec<Finding> {
     if status.disk_free_bytes > 0 {
         let verdict = if status.disk_free_bytes < SPACE { Verdict::Warn } else { Verdict::Ok };
         let free = format!("{} MiB are free", status.disk_free_bytes >> 20);
-        found.push(Finding::new(verdict, "space", name, free, "docs/operations/runbook/disk-full.md"));
+        found.push(Finding::new(verdict, "space", name, free, "docs/operations/runbook/disks.md#full-disk"));
     }
     let behind = status.committed_index.saturating_sub(status.applied_index);
     if behind > 1_000 {
@@ -239,12 +238,12 @@ fn reported(name: &str, status: &Status, asked: (u64, u64)) -> Vec<Finding> {
 fn judge_limitation(status: &Status) -> (Verdict, &'static str) {
     match status.trouble() {
         _ if status.role == "waiting" => (Verdict::Warn, NODE_DOWN),
-        Trouble::LeaderStalled => (Verdict::Fail, "docs/operations/runbook/leader-stalled.md"),
-        Trouble::FollowerStuck => (Verdict::Fail, "docs/operations/runbook/follower-stuck.md"),
-        Trouble::DiskNearlyFull => (Verdict::Warn, "docs/operations/runbook/disk-full.md"),
-        Trouble::SignerFails => (Verdict::Warn, "docs/operations/signer.md"),
-        Trouble::ClockWrong => (Verdict::Warn, "docs/operations/runbook/clock-wrong.md"),
-        Trouble::Slow => (Verdict::Warn, "docs/operations/runbook/slow-disk.md"),
+        Trouble::LeaderStalled => (Verdict::Fail, "docs/operations/runbook/availability.md#stalled-leader"),
+        Trouble::FollowerStuck => (Verdict::Fail, "docs/operations/runbook/availability.md#stuck-follower"),
+        Trouble::DiskNearlyFull => (Verdict::Warn, "docs/operations/runbook/disks.md#full-disk"),
+        Trouble::SignerFails => (Verdict::Warn, "docs/operations/keys.md"),
+        Trouble::ClockWrong => (Verdict::Warn, "docs/operations/runbook/time.md#wrong-clock"),
+        Trouble::Slow => (Verdict::Warn, "docs/operations/runbook/disks.md#slow-disk"),
         // The node is of another release, and may stand still.
         Trouble::Unspecified | Trouble::FileMissing => (Verdict::Fail, "docs/operations/runbook/README.md"),
     }
@@ -267,12 +266,12 @@ fn clocks(name: &str, theirs: u64, (before, after): (u64, u64)) -> Finding {
         "clock",
         name,
         found,
-        "run NTP on both machines (docs/operations/runbook/clock-wrong.md)",
+        "run NTP on both machines (docs/operations/runbook/time.md#wrong-clock)",
     )
 }
 
 fn certificates(name: &str, status: &Status) -> Vec<Finding> {
-    let next = "`quorate certificates renew` (docs/operations/runbook/certificate-expired.md)";
+    let next = "`quorate certificates renew` (docs/operations/runbook/time.md#expired-certificate)";
     let ends = [
         ("server certificate", status.server_certificate_ends_at),
         ("peer certificate", status.peer_certificate_ends_at),
@@ -292,7 +291,7 @@ fn certificates(name: &str, status: &Status) -> Vec<Finding> {
 /// Whether a majority is well and follows one leader.
 fn quorum(health: &ClusterHealth) -> Finding {
     let (well, all) = (health.well().len(), health.voters().len());
-    let next = "check the unhealthy nodes (docs/operations/runbook/node-down.md)";
+    let next = "check the unhealthy nodes (docs/operations/runbook/availability.md#node-down)";
     if all == 0 {
         let found = "no node responds at the known addresses: not a majority, as seen from this machine";
         return Finding::fail("quorum", "the cluster", found, next);
@@ -303,7 +302,7 @@ fn quorum(health: &ClusterHealth) -> Finding {
         return Finding::fail("quorum", "the cluster", found, next);
     }
     let Some(leader) = health.leader() else {
-        let next = "wait a few seconds, then look at docs/operations/runbook/leader-flapping.md";
+        let next = "wait a few seconds, then look at docs/operations/runbook/availability.md#leader-changes";
         let found = format!("{count}, but no majority follows one leader");
         return Finding::fail("quorum", "the cluster", found, next);
     };
@@ -342,7 +341,7 @@ async fn hardening(client: &Client) -> Option<Finding> {
         client.cluster().as_str().rsplit_once('/').is_some_and(|(name, _)| name == DEVELOPMENT_NAME);
     let ok = |found: &str| Finding::ok("hardening", "the cluster", found);
     let warn = |found: &str| {
-        let next = "upgrade every node, then run `quorate hardening enable` (docs/operations/hardening.md)";
+        let next = "upgrade every node, then run `quorate hardening enable` (docs/permissions.md)";
         Finding::warn("hardening", "the cluster", found, next)
     };
     Some(match proven {
@@ -362,11 +361,10 @@ async fn hardening(client: &Client) -> Option<Finding> {
 /// Whether the replicas' certified checkpoints prove one history.
 fn agreement(ledger: &str, compared: Result<Comparison, Error>) -> (Finding, bool) {
     let name = format!("ledger {ledger}");
-    let next =
-        "stop relying on this cluster until it is explained (docs/operations/runbook/diverged-node.md)";
+    let next = "stop relying on this cluster until it is explained (docs/operations/runbook/integrity.md#diverged-node)";
     match compared {
         Err(error) => {
-            let next = "docs/operations/runbook/cannot-certify.md";
+            let next = "docs/operations/runbook/availability.md#writes-fail";
             (Finding::fail("agreement", name, error, next), false)
         }
         Ok(compared) if !compared.agree => {

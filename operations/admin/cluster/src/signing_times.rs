@@ -49,7 +49,7 @@ pub(crate) async fn examine(
     ahead.retain(|_, seconds| *seconds > MAX_CLOCK_SKEW_S);
     let failures = ahead.into_iter().map(|(node, seconds)| {
         let found = format!("its cosignatures are dated {seconds} s in the future, and do not count for freshness or expiry");
-        let next = "replace the node, because a key's signing time cannot be set back (docs/operations/runbook/clock-wrong.md)";
+        let next = "replace the node, because a key's signing time cannot be set back (docs/operations/runbook/time.md#wrong-clock)";
         Finding::fail(CHECK, format!("node {node}"), found, next)
     });
     let unchecked = names.len() - comparisons.len();

@@ -1,5 +1,5 @@
 //! The administrative actions in the audit trail, and the keys and issuers that they have left behind.
-#![expect(missing_docs, reason = "docs/documents.md describes the fields")]
+#![expect(missing_docs, reason = "docs/reference/documents.md describes the fields")]
 
 use quorate_base::time::clock;
 use quorate_client::{Client, Hash};

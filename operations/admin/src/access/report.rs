@@ -1,5 +1,5 @@
 //! The reports of who has access: principals with their roles and keys, and issuers with their rules.
-#![expect(missing_docs, reason = "docs/documents.md describes the fields")]
+#![expect(missing_docs, reason = "docs/reference/documents.md describes the fields")]
 
 use std::collections::BTreeSet;
 

@@ -10,7 +10,7 @@ use serde::Serialize;
 
 /// The document `backup_verified`.
 #[derive(Debug, Serialize)]
-#[expect(missing_docs, reason = "docs/documents.md describes the fields")]
+#[expect(missing_docs, reason = "docs/reference/documents.md describes the fields")]
 pub struct VerifiedBackup {
     pub directory: String,
     pub cluster: String,
@@ -27,7 +27,7 @@ pub struct VerifiedBackup {
 
 /// A ledger of a [`VerifiedBackup`].
 #[derive(Debug, Serialize)]
-#[expect(missing_docs, reason = "docs/documents.md describes the fields")]
+#[expect(missing_docs, reason = "docs/reference/documents.md describes the fields")]
 pub struct BackedUpLedger {
     pub ledger: String,
     #[serde(flatten)]
@@ -75,7 +75,7 @@ impl VerifiedBackup {
 
 /// The document `archived_ledger`.
 #[derive(Debug, Serialize)]
-#[expect(missing_docs, reason = "docs/documents.md describes the fields")]
+#[expect(missing_docs, reason = "docs/reference/documents.md describes the fields")]
 pub struct ArchivedLedger {
     pub directory: String,
     pub cluster: String,
@@ -97,7 +97,7 @@ pub struct ArchivedLedger {
 
 /// What an archived ledger holds under a key.
 #[derive(Debug, Serialize)]
-#[expect(missing_docs, reason = "docs/documents.md describes the fields")]
+#[expect(missing_docs, reason = "docs/reference/documents.md describes the fields")]
 pub struct ArchivedValue {
     pub key: Bytes,
     /// `present`, `deleted`, `erased` or `never_written`. A value that has expired is still `present`.

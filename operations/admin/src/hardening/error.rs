@@ -67,7 +67,7 @@ impl Diagnose for HardenError {
             Self::NotHardened => Kind::Conflict.advise("`quorate hardening enable` hardens it"),
             Self::HardenedDifferently => Kind::Conflict.advise(
                 "review `quorate hardening show`. If an administrator did this, omit --recovery-dir; otherwise a node is compromised \
-                 (docs/operations/hardening.md)",
+                 (docs/permissions.md)",
             ),
             Self::Contended => {
                 Kind::Conflict.advise("`quorate access changes` lists their changes; then repeat the command")

@@ -1,5 +1,5 @@
 //! The report of a cluster's administrator keys, and of the writes that must be signed.
-#![expect(missing_docs, reason = "docs/documents.md describes the fields")]
+#![expect(missing_docs, reason = "docs/reference/documents.md describes the fields")]
 
 use quorate_client::Micros;
 use quorate_core::system::hardening::{AdminKey, SystemRecords};

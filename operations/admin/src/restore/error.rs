@@ -47,7 +47,7 @@ impl Diagnose for ReconcileError {
             ),
             Self::Forked { .. } => Kind::Unverified.advise(
                 "the old cluster had two histories: keep both, and see \
-                 docs/operations/runbook/diverged-node.md",
+                 docs/operations/runbook/integrity.md#diverged-node",
             ),
             Self::Notary(_) | Self::Sigstore(_) | Self::Retention(_) | Self::Record(_) => {
                 Kind::Failed.diagnosis()

@@ -138,7 +138,7 @@ pub struct LedgerChanges {
 
 /// An artifact or a version range that is withdrawn again.
 #[derive(Debug, Clone, Serialize)]
-#[expect(missing_docs, reason = "docs/documents.md describes the fields")]
+#[expect(missing_docs, reason = "docs/reference/documents.md describes the fields")]
 pub struct Withdrawal {
     pub name: String,
     pub status: &'static str,

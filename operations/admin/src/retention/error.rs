@@ -95,7 +95,7 @@ impl Diagnose for RetentionError {
             ),
             Self::TooManyRotated => Kind::Invalid.advise(
                 "nothing was erased; each such erasure stays in the trail for ever, so remove whole \
-                 ledgers by deleting their archives (docs/operations/retention.md), and leave them out \
+                 ledgers by deleting their archives (docs/operations/erasure.md), and leave them out \
                  with --since",
             ),
             Self::OtherLedger(_) => {

@@ -12,7 +12,7 @@ pub const SAMPLE: usize = 10;
 
 /// The document `erasure`.
 #[derive(Debug, Serialize)]
-#[expect(missing_docs, reason = "docs/documents.md describes the fields")]
+#[expect(missing_docs, reason = "docs/reference/documents.md describes the fields")]
 pub struct Report {
     pub dry_run: bool,
     pub values: Text<usize>,
@@ -28,7 +28,7 @@ pub struct Report {
 
 /// One of the first values of a plan.
 #[derive(Debug, Serialize)]
-#[expect(missing_docs, reason = "docs/documents.md describes the fields")]
+#[expect(missing_docs, reason = "docs/reference/documents.md describes the fields")]
 pub struct Sampled {
     pub key: Bytes,
     pub revision: Text<Revision>,

@@ -11,7 +11,7 @@ use crate::hardening::require_signatures;
 
 /// What [`create`] changed, and the document `trail_creation`.
 #[derive(Debug, Clone, Default, Serialize)]
-#[expect(missing_docs, reason = "docs/documents.md describes the fields")]
+#[expect(missing_docs, reason = "docs/reference/documents.md describes the fields")]
 pub struct Created {
     pub trail: String,
     pub changed: bool,
@@ -22,7 +22,7 @@ pub struct Created {
 
 /// A grant that was added.
 #[derive(Debug, Clone, Serialize)]
-#[expect(missing_docs, reason = "docs/documents.md describes the fields")]
+#[expect(missing_docs, reason = "docs/reference/documents.md describes the fields")]
 pub struct Granted {
     pub principal: String,
     pub role: String,

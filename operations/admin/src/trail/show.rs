@@ -10,7 +10,7 @@ use super::checks::find;
 
 /// The document `trail`.
 #[derive(Debug, Serialize)]
-#[expect(missing_docs, reason = "docs/documents.md describes the fields")]
+#[expect(missing_docs, reason = "docs/reference/documents.md describes the fields")]
 pub struct Overview {
     pub trail: String,
     pub current: String,
@@ -20,7 +20,7 @@ pub struct Overview {
 
 /// A ledger in an [`Overview`]. Its size is as one node reports it.
 #[derive(Debug, Serialize)]
-#[expect(missing_docs, reason = "docs/documents.md describes the fields")]
+#[expect(missing_docs, reason = "docs/reference/documents.md describes the fields")]
 pub struct Listed {
     #[serde(flatten)]
     pub tenure: Tenure,

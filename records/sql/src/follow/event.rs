@@ -24,7 +24,7 @@ pub struct Event {
 /// What has happened. Its texts quote the ledger, so escape them before displaying them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
-#[expect(missing_docs, reason = "docs/documents.md describes the fields")]
+#[expect(missing_docs, reason = "docs/reference/documents.md describes the fields")]
 pub enum News {
     /// Gates refuse an artifact of the release, or do so for a new reason.
     ReleaseAffected {

@@ -18,7 +18,10 @@ use crate::snapshot::Snapshot;
 /// An [`Impact`], with its ledger, its checkpoint and its warnings.
 #[derive(Debug, Serialize)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "docs/documents.md describes the fields, and a test compares them with it")]
+#[expect(
+    missing_docs,
+    reason = "docs/reference/documents.md describes the fields, and a test compares them with it"
+)]
 pub struct ImpactReport {
     pub ledger: String,
     #[serde(flatten)]

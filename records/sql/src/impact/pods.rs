@@ -1,5 +1,8 @@
 //! Matches the running containers that an admission gateway lists with the artifacts that are affected.
-#![expect(missing_docs, reason = "docs/documents.md describes the fields, and a test compares them with it")]
+#![expect(
+    missing_docs,
+    reason = "docs/reference/documents.md describes the fields, and a test compares them with it"
+)]
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! The position in a file, which is committed with each batch of its events (`docs/formats.md`).
+//! The position in a file, which is committed with each batch of its events (`docs/reference/formats.md`).
 //!
 //! A position holds no hash or piece of the file, since either would let a reader confirm a guess of an erased event. Instead, a restart
 //! compares files with the events in the position's own transaction, and with the lengths of the last lines.

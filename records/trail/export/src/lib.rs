@@ -1,7 +1,7 @@
 //! Exports everything that a ledger committed between two times, with a proof that an auditor verifies offline.
 //!
 //! [`export()`] writes two files. The *rows file* has one row for each operation, as CSV or JSON Lines. The *proof file* has
-//! the leaves of the range, the leaf on either side of it, and a certified checkpoint (`docs/formats.md` §8).
+//! the leaves of the range, the leaf on either side of it, and a certified checkpoint (`docs/reference/formats.md` §8).
 //!
 //! If [`verify()`] succeeds, every cell of every row follows from the certified log, the rows are all the operations of the
 //! range in order, and every value that is missing was erased. Both functions stream: their memory depends on the largest

@@ -1,4 +1,4 @@
-//! The lines of a proof file (`docs/formats.md` §8). Nothing that is parsed here is verified.
+//! The lines of a proof file (`docs/reference/formats.md` §8). Nothing that is parsed here is verified.
 
 use std::fmt;
 use std::io::{BufRead, Read};

@@ -1,5 +1,8 @@
 //! The document `explanation`. Its texts quote the ledger, so escape them before displaying them.
-#![expect(missing_docs, reason = "docs/documents.md describes the fields, and a test compares them with it")]
+#![expect(
+    missing_docs,
+    reason = "docs/reference/documents.md describes the fields, and a test compares them with it"
+)]
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,7 +1,10 @@
 //! The JSON reports of the notary's operations, which the command line, the JSON API and the Python package all show.
 //!
 //! Names and reasons quote the ledger. Escape them before displaying them.
-#![expect(missing_docs, reason = "docs/documents.md describes the fields, and a test compares them with it")]
+#![expect(
+    missing_docs,
+    reason = "docs/reference/documents.md describes the fields, and a test compares them with it"
+)]
 
 mod advisories;
 mod artifacts;

@@ -18,7 +18,7 @@ enum Step {
     Erase,
 }
 
-/// What `docs/verdicts.md` says about one record.
+/// What `docs/notarizing.md` says about one record.
 struct Model {
     /// The last status that was recorded. A deletion does not change it.
     status: Verdict,

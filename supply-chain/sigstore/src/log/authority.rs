@@ -1,4 +1,4 @@
-//! Whether the author of a value was entitled to write it (`docs/formats.md`, "Marks").
+//! Whether the author of a value was entitled to write it (`docs/reference/formats.md`, "Marks").
 //!
 //! Readers do not verify an entry's signature again, and `sigstore create` hands out the key that the descriptor names. Both would let
 //! a `writer` confer trust, so the descriptor and the head of every batch count only from an author who may approve.

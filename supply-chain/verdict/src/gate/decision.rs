@@ -148,7 +148,7 @@ impl Decision {
     /// Adds the refusal of an artifact about which the ledger holds more than a check may read. Break-glass does not override it,
     /// because a builder could otherwise hide an untrust behind any amount of data.
     pub fn refuse_as_too_large(&mut self, reason: impl ToString) {
-        let next = "a notary removes the excess with `quorate retract` (docs/verdicts.md#limits)";
+        let next = "a notary removes the excess with `quorate retract` (docs/notarizing.md#limits)";
         let refusal = Refusal::new(Rule::Components, &self.name, reason, next);
         self.refusals.push(refusal.with_status(Verdict::Invalid));
         self.sort();

@@ -1,4 +1,4 @@
-//! Turns signed OpenVEX statements into exceptions (`docs/vex.md`).
+//! Turns signed OpenVEX statements into exceptions (`docs/incidents.md`).
 //!
 //! A statement in favour of an artifact counts only from a key that the policy names. One against it counts from anybody, because it
 //! only refuses, and because a writer could otherwise hide it by damaging the reference that names its keys.

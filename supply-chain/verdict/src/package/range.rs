@@ -1,4 +1,4 @@
-//! A package together with a range of its versions. `quorate-versions` implements the syntax in `docs/version-ranges.md`.
+//! A package together with a range of its versions. `quorate-versions` implements the syntax in `docs/incidents.md`.
 //!
 //! Contract: the package's URL and the `vers` string are stored, and they hold the whole meaning. The range's side is exact. If too
 //! little is known about a package, it is never outside.

@@ -1,5 +1,5 @@
 //! The rule behind every verdict: reasons to refuse an artifact accumulate, under all of its identities, until a decision removes
-//! them. `docs/verdicts.md` describes the model.
+//! them. `docs/notarizing.md` describes the model.
 //!
 //! This module performs no I/O, so the command line, gates, Python and the web page share it. The caller fills [`Facts`] with
 //! verified reads: [`Facts::examine`] returns either a [`Profile`] for each artifact or the [`Needs`] that remain. A [`Plan`]

@@ -1,4 +1,4 @@
-//! The ledger keys that a verdict can depend on. Their format is frozen (`docs/verdicts.md`).
+//! The ledger keys that a verdict can depend on. Their format is frozen (`docs/notarizing.md`).
 
 use std::fmt;
 

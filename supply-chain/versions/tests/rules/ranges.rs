@@ -1,4 +1,4 @@
-//! What ranges mean, as docs/version-ranges.md describes it.
+//! What ranges mean, as docs/incidents.md describes it.
 
 use std::ops::Bound::{Excluded, Included, Unbounded};
 

@@ -113,14 +113,14 @@ impl Scene {
         replicas.find(|one| one["node"] == *id.to_string()).unwrap_or_else(|| panic!("{document}")).clone()
     }
 
-    /// An operator sees that there is evidence, as docs/operations/runbook/kept-evidence.md says.
+    /// An operator sees that there is evidence, as docs/operations/runbook/integrity.md#evidence says.
     fn says_what_to_do(&self) {
         let shell = Shell::of(&self.stage.cluster);
         let status = shell.run(["status"]);
         assert!(status.stdout.contains("keeps evidence that a node lied (1 in "), "{}", status.stdout);
         assert!(status.stdout.contains("quorate evidence verify FILE"), "{}", status.stdout);
         let doctor = shell.run(["doctor"]);
-        assert!(doctor.stdout.contains("kept-evidence.md"), "{}", doctor.stdout);
+        assert!(doctor.stdout.contains("integrity.md#evidence"), "{}", doctor.stdout);
         let ready = http::get(self.stage.cluster.nodes[&FOLLOWER].http, "/readyz").unwrap();
         let ready = String::from_utf8_lossy(&ready.body).into_owned();
         assert!(ready.contains("it keeps evidence that a node lied: 1 file in "), "{ready}");

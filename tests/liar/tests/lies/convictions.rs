@@ -1,4 +1,4 @@
-//! Evidence isolates the node that it proves guilty, and no other (docs/trust.md, "Convictions").
+//! Evidence isolates the node that it proves guilty, and no other (docs/security.md, "Convictions").
 
 use std::{fs, time::Duration};
 

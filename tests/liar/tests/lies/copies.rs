@@ -43,7 +43,7 @@ pub(crate) async fn told_by_copies(liar: &str) -> Vec<Row> {
         put(&client.ledger("default"), "k", "common").await;
         believe(&client).await
     };
-    // The size that the first client believes is not to be a power of two: see docs/formats.md, 4.2, rewrite.
+    // The size that the first client believes is not to be a power of two: see docs/reference/formats.md, 4.2, rewrite.
     if (size + 2).is_power_of_two() {
         put(&stage.honest("left").ledger("default"), "k", "common, too").await;
     }

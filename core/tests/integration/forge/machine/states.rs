@@ -9,7 +9,7 @@ use super::ledgers::{KEYS, Ledgers, Snapshot};
 use super::rng::Rng;
 use super::tally::Judged;
 
-/// A proof as the tree that it is (docs/formats.md, 2.4).
+/// A proof as the tree that it is (docs/reference/formats.md, 2.4).
 #[derive(Clone)]
 enum Tree {
     Pruned(Hash),

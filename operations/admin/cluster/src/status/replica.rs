@@ -160,7 +160,7 @@ impl Replica {
         let mut notes: Vec<String> = self.kept_evidence.iter().map(KeptEvidence::advice).collect();
         notes.extend(self.convicted.iter().map(|node| {
         format!(
-            "has convicted node {node}, which must be replaced (docs/operations/runbook/convicted-node.md)"
+            "has convicted node {node}, which must be replaced (docs/operations/runbook/integrity.md#convicted-node)"
         )
     }));
         notes.extend(self.upkeep.iter().flat_map(Activity::lines));
@@ -213,7 +213,7 @@ impl KeptEvidence {
         let Self { files, directory } = self;
         format!(
             "keeps evidence that a node lied ({files} in {directory} on its machine): copy it away, and `quorate evidence verify \
-             FILE` says whom it names (docs/operations/runbook/kept-evidence.md)"
+             FILE` says whom it names (docs/operations/runbook/integrity.md#evidence)"
         )
     }
 }

@@ -1,4 +1,4 @@
-//! Ranges that are limited to chosen streams (`docs/formats.md` §8.5).
+//! Ranges that are limited to chosen streams (`docs/reference/formats.md` §8.5).
 //!
 //! The log hashes each operation with its key, so the log alone could show that an operation is of another stream only by showing
 //! that key. Other leaves and operations are therefore replaced by their hashes, and the state tree, which is ordered by key, proves

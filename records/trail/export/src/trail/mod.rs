@@ -1,4 +1,4 @@
-//! Ranges of a trail (`docs/formats.md` §8.4).
+//! Ranges of a trail (`docs/reference/formats.md` §8.4).
 //!
 //! The proof has one section, as for a single ledger, for each ledger that was current during the range. Receipts of `_system` around
 //! the sections prove which ledgers those are, and their log keys.

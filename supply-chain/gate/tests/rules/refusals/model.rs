@@ -5,7 +5,7 @@ use super::operation::{Before, Execution, Marking, Operation, Step, Value};
 use super::state::State;
 use super::universe::{Actor, Fact, Fact::*, Key, Level, Level::*, Name, Sbom, View};
 
-/// What a put can do, as `docs/formats.md` defines it under "Marks".
+/// What a put can do, as `docs/reference/formats.md` defines it under "Marks".
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Power {
     /// It can only withdraw.
