@@ -34,7 +34,7 @@ def test_the_commands_in_the_manual(work):
     for kind, block in blocks:
         if kind == "text":
             eventually(lambda block=block: has_printed(block))
-        for line in block.splitlines() if kind == "sh" else []:
+        for line in block.replace("\\\n", "").splitlines() if kind == "sh" else []:
             code = re.search(r"exit code (\d+)", line)
             if line.endswith("&"):
                 work.start(f"{line.removesuffix('&')} >>printed")

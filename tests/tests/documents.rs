@@ -126,7 +126,6 @@ impl Drop for Machine {
 /// Pages whose blocks other tests run, and those tests.
 const RUN_ELSEWHERE: &[(&str, &str)] = &[
     ("docs/sigstore.md", "tests/scenarios/test_server.py"),
-    ("docs/sigstore.md", "tests/scenarios/test_server.py"),
     ("docs/http-api.md", "tests/scenarios/test_server.py"),
     ("docs/releases.md", "tests/scenarios/test_releases.py"),
     ("docs/tables.md", "tests/scenarios/test_tables.py"),
@@ -137,7 +136,6 @@ const RUN_ELSEWHERE: &[(&str, &str)] = &[
     ("docs/performance.md", "tests/tests/alone/bench.rs"),
     ("docs/reliability.md", "jepsen/tests/integration/short.rs"),
     ("docs/tutorial.md", "tests/tests/tutorial.rs"),
-    ("docs/notarizing.md", "tests/tests/verdicts.rs"),
     ("docs/incidents.md", "tests/tests/incidents.rs"),
 ];
 

@@ -1,9 +1,9 @@
 //! An untrusted artifact never passes, as docs/notarizing.md describes. `supply-chain/notary/tests/rules` tests the rules themselves.
 
-use std::{fs, time::Duration};
+use std::time::Duration;
 
 use quorate_notary::{Artifacts, Notary, Requirements, Source};
-use quorate_tests::{cluster::Cluster, drill::code_lines, house, shell::Shell};
+use quorate_tests::{cluster::Cluster, house, shell::Shell};
 use serde_json::json;
 
 use crate::artifacts::run;
@@ -55,17 +55,6 @@ async fn the_command_line_and_rust_give_the_verdicts_of_the_table() {
     let listed = run(&shell, 0, "quorate list --name stdlib@v1 --status untrusted -o json").document();
     assert_eq!(listed["artifacts"][0]["status"], "trusted");
     run(&shell, 0, "quorate inspect cases/wheel | grep 'status now: untrusted (as pkg:pypi/demo@1.0.0'");
-}
-
-#[test]
-fn the_commands_of_the_page_work() {
-    let cluster = Cluster::start(1);
-    let shell = Shell::of(&cluster).operator();
-    run(&shell, 0, "mkdir dist && echo app > dist/app");
-    let page = fs::read_to_string(house::root().join("docs/notarizing.md")).unwrap();
-    for (_, line) in code_lines(&page).into_iter().filter(|(kind, _)| *kind == "sh") {
-        run(&shell, line.split_once("exit code ").map_or(0, |(_, code)| code.parse().unwrap()), line);
-    }
 }
 
 #[test]

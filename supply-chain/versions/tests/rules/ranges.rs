@@ -1,4 +1,4 @@
-//! What ranges mean, as docs/incidents.md describes it.
+//! What ranges mean, as docs/incidents.md and docs/reference/advisories.md describe it.
 
 use std::ops::Bound::{Excluded, Included, Unbounded};
 

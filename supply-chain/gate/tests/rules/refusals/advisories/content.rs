@@ -1,4 +1,4 @@
-//! Gives the symbols their real names, keys and values, and decodes them again, by the format in `docs/notarizing.md`.
+//! Gives the symbols their real names, keys and values, and decodes them again, by the format in `docs/reference/notary-records.md`.
 
 use std::sync::LazyLock;
 
