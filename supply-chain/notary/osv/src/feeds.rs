@@ -1,4 +1,4 @@
-//! Checks the ranges of real feeds against what their records say in so many words (CONTRIBUTING.md).
+//! Checks the ranges of real feeds against what their records say in so many words (docs/reference/tests.md).
 
 use std::collections::BTreeMap;
 

@@ -116,7 +116,7 @@ fn judge(ecosystem: &str, parts: &[&str], command: &[&str]) {
 }
 
 #[test]
-#[ignore = "needs Ruby, Debian's Composer, pip, npm and Maven: CONTRIBUTING.md has the command"]
+#[ignore = "needs Ruby, Debian's Composer, pip, npm and Maven: see docs/reference/tests.md"]
 fn the_package_managers_of_languages_agree() {
     let ruby = "ARGV.each_slice(2) { |a, b| puts Gem::Version.new(a) <=> Gem::Version.new(b) }";
     judge("gem", &[".0", ".1", ".10", "0", ".a", ".B", "rc", "-1", "-pre"], &["ruby", "-e", ruby]);

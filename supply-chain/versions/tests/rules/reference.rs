@@ -1,4 +1,4 @@
-//! Compares with the test data of other projects, which is not in this repository. CONTRIBUTING.md has the command.
+//! Compares with the test data of other projects, which is not in this repository. docs/reference/tests.md has the command.
 //!
 //! Each prints its counts and every difference, and fails on a difference that has no explanation here.
 
