@@ -82,14 +82,17 @@ fn done(drill: &Drill, kind: &str, node: u64) -> String {
 /// keep of their logs.
 async fn replace(cluster: &mut Cluster, writers: &Writers, id: u64, program: &Path) {
     let drill = Drill::on(cluster).operator();
-    done(&drill, "sh @out", id);
+    done(&drill, "sh @drain", id);
     assert_eq!(cluster.terminate(id), Some(0), "node {id} stops in good order");
     let before = writers.count();
     writers.wait_for_more(before + 80).await;
     cluster.start_node_by(id, &mut Command::new(program));
     cluster.wait_ready();
-    done(&drill, "sh @machine", id);
-    done(&drill, "sh @operator", id);
+    // The earlier lines of the block need a package and systemd; tools/deploy/upgrade.sh runs them.
+    let wait = ManualPage::read("docs/operations/upgrade.md").blocks("sh @node").pop().unwrap();
+    let address = cluster.nodes[&id].http.to_string();
+    assert_eq!(drill.run(&wait.replace("127.0.0.1:7402", &address)).code, 0, "{wait}");
+    done(&drill, "sh @status", id);
 }
 
 /// Until the cluster uses a new feature, the old program still opens a node's data.
@@ -109,7 +112,7 @@ fn wires(cluster: &Cluster) -> Vec<String> {
 }
 
 fn enable_hardening(cluster: &Cluster) -> Ran {
-    let command = ManualPage::read("docs/operations/upgrade.md").blocks("sh @harden").remove(0);
+    let command = ManualPage::read("docs/operations/upgrade.md").blocks("sh @unhardened").remove(0);
     Drill::on(cluster).operator().run(&format!("{command} --yes"))
 }
 
@@ -150,7 +153,9 @@ async fn a_rolling_upgrade_loses_nothing_and_every_receipt_holds() {
     let mut receipts = vec![receipt(&client, "old nodes alone").await];
     let writers = Writers::start(client.clone(), 2);
     writers.wait_for_more(60).await;
-    done(&Drill::on(&cluster), "sh @before", 1);
+    let workstation = Drill::on(&cluster).operator();
+    workstation.program(&format!("exec '{}' \"$@\"", fs::canonicalize(&old).unwrap().display()));
+    done(&workstation, "sh @before", 1);
     let leader = cluster.leader(&client).await;
     let order: Vec<u64> = (1..=3).filter(|id| *id != leader).chain([leader]).collect();
     for (step, id) in order.iter().enumerate() {
