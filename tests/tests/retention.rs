@@ -81,7 +81,11 @@ async fn values_are_erased_by_prefix_by_age_and_from_a_list() {
     assert_eq!(by("--older-than 0s --include-current".to_owned()).await, "c@1 person/10@1 setting@2");
     assert!(values(&ledger).await.is_superset(&["_import/x@1".to_owned(), format!("{artifact}@1")].into()));
     assert_eq!(by("--prefix _import/ --include-protected".to_owned()).await, "_import/x@1");
-    assert_eq!(run_page(&shell, "docs/operations/erasure.md"), 6);
+    for _ in 0..2 {
+        ledger.commit(puts(["person/4711"])).await.unwrap();
+    }
+    let page = || assert_eq!(run_page(&shell, "docs/operations/erasure.md"), 9);
+    assert_eq!(erased_by(&ledger, page).await, "person/4711@1 person/4711@2");
 }
 
 fn nothing_is_erased_by_accident(shell: &Shell) {
