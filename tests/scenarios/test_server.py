@@ -100,7 +100,7 @@ def test_the_commands_in_the_manual(tmp_path):
         cluster.env |= {"GATEWAY": cluster.dev["gateway"]["url"], "LOG": cluster.dev["gateway"]["sigstore_dir"]}
         cluster.sh('echo app >app.tar.gz; echo \'{"bomFormat": "CycloneDX"}\' >app.cdx.json')
         require("curl")
-        for page in ["docs/sigstore.md", "docs/sigstore.md", "docs/http-api.md"]:
+        for page in ["docs/sigstore.md", "docs/http-api.md"]:
             blocks = re.findall(r"^```sh\n(.*?)^```", (ROOT / page).read_text(), re.S | re.M)
             assert blocks, page
             for line in "".join(blocks).replace("\\\n", "").splitlines():

@@ -185,7 +185,7 @@ mod tests {
 
     #[test]
     fn the_manual_says_what_each_empty_variable_means() {
-        let page = include_str!("../../../docs/programs.md");
+        let page = include_str!("../../../docs/clients.md");
         for variable in ALL {
             let name = format!("`{}`", variable.name);
             let meaning = if variable.risk_if_empty.is_some() { "| an error" } else { "| unset" };
