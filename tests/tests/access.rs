@@ -122,13 +122,11 @@ fn a_build_machine_notarizes_where_it_may_and_nowhere_else() {
 /// What an administrator does by these pages, line by line.
 #[test]
 fn the_commands_of_the_page_on_permissions_work() {
-    let pages =
-        ["permissions.md", "operations/sso.md", "operations/jobs.md", "operations/client-certificates.md"];
+    let pages = ["permissions.md", "operations/login.md", "ci.md"];
     let page =
         pages.map(|page| std::fs::read_to_string(house::root().join("docs").join(page)).unwrap()).concat();
     let page = page.replace("\\\n", "");
     let cluster = closed();
-    done(Shell::of(&cluster).operator().run(["hardening", "enable", "--recovery-dir", "recovery", "--yes"]));
     std::fs::copy(cluster.path().join("client/authority.crt"), cluster.path().with_file_name("corp-ca.crt"))
         .unwrap();
     let operator = Shell::of(&cluster).operator();

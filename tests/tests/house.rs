@@ -23,14 +23,14 @@ fn sources_keep_to_the_layout() {
 #[test]
 fn the_trust_model_names_tests_that_exist() {
     let sources: String = files(&[".rs"]).iter().map(|path| read(path)).collect();
-    let page = read("docs/security.md");
+    let page = read("tests/liar/README.md");
     let section =
         page.split("\n#").find(|section| section.starts_with("# What one bad node can still do")).unwrap();
     let last_cells = section.lines().filter_map(|row| row.strip_suffix('|')?.rsplit('|').next());
     let names: Vec<&str> = last_cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect();
     assert!(names.len() > 10, "{names:?}");
     for name in names {
-        assert!(sources.contains(&format!("fn {name}()")), "docs/security.md names the missing test {name}");
+        assert!(sources.contains(&format!("fn {name}()")), "the table names the missing test {name}");
     }
 }
 

@@ -6,7 +6,7 @@
 //! blocks and signs them with the leader's block key, or alters snapshots ([`between`]). So every lie is told by what a
 //! real node's owner could run, and no hook of it is in the product. `leader` takes over a cluster with the keys of a single node.
 //!
-//! [`lie::Lie`] is the list: one for each row of docs/security.md, "Tested attacks". `stage` runs real
+//! [`lie::Lie`] is the list: one for each row of tests/liar/README.md. `stage` runs real
 //! nodes and a lying process beside them, with a real client in front; [`row`] is what came of it.
 
 pub mod between;

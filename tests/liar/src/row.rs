@@ -5,7 +5,7 @@ use std::fmt;
 /// One line: lie → what the client (or node) said → kind of evidence → whom it names.
 #[derive(Debug, Clone)]
 pub struct Row {
-    /// The line of docs/security.md.
+    /// The line of tests/liar/README.md.
     pub lie: &'static str,
     /// What was said by whom it was told to.
     pub said: String,

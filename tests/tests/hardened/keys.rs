@@ -1,7 +1,12 @@
 //! The list of administrator keys, and the recovery key.
 
+use quorate_tests::drill::{Drill, ManualPage};
+
 use super::support::{NOT_LISTED, hardened, holder, issue_operator, principal, shown_keys};
-use crate::credentials::support::{ok, operator, says};
+use crate::{
+    access::done,
+    credentials::support::{ok, operator, says},
+};
 
 /// The first `quorate hardening` command that a message suggests.
 fn suggested(message: &str) -> String {
@@ -68,6 +73,19 @@ fn the_recovery_key_takes_the_cluster_back_from_a_thief() {
     }
     says(&recovery, "hardening show -o json", 1, "unauthenticated");
     ok(&holder(&cluster, "next/recovery"), "ledger thaw default");
+}
+
+#[test]
+fn the_commands_of_the_section_on_hardening_work() {
+    let cluster = hardened(1);
+    issue_operator(&cluster, "operator-2");
+    let successor = issue_operator(&cluster, "operator-3");
+    let drill = Drill::on(&cluster).operator();
+    for command in ManualPage::read("docs/permissions.md#hardening").blocks("sh @operator") {
+        done(drill.run(&command));
+    }
+    assert_eq!(shown_keys(&successor), ["operator valid"]);
+    says(&operator(&cluster), "access list", 1, "revoked");
 }
 
 /// The steps of docs/operations/keys.md, with restarts in the place of waiting for the nodes to reload their files.

@@ -1,4 +1,4 @@
-//! Every row of docs/security.md, "Tested attacks": real nodes, real keys, real client. The
+//! Every row of tests/liar/README.md: real nodes, real keys, real client. The
 //! table is printed by `make long NAME=lies`.
 
 mod administrators;
@@ -222,10 +222,10 @@ async fn table_of_what_clients_refuse() {
     println!("{}", Table(rows));
 }
 
-/// The tables of docs/security.md say what happens here: each of these lies, with this evidence, and no others.
+/// The tables of tests/liar/README.md say what happens here: each of these lies, with this evidence, and no others.
 fn documented(heading: &str, rows: &[Row]) {
-    let text = std::fs::read_to_string(house::root().join("docs/security.md")).unwrap();
-    let section = text.split_once(&format!("### {heading}\n")).map(|(_, section)| section).unwrap();
+    let text = std::fs::read_to_string(house::root().join("tests/liar/README.md")).unwrap();
+    let section = text.split_once(&format!("## {heading}\n")).map(|(_, section)| section).unwrap();
     let lines =
         section.lines().skip_while(|line| !line.starts_with('|')).take_while(|line| line.starts_with('|'));
     let cells =
@@ -235,7 +235,7 @@ fn documented(heading: &str, rows: &[Row]) {
     let none = || "none".to_owned();
     let found: BTreeSet<(String, String)> =
         rows.iter().map(|row| (row.lie.to_owned(), row.evidence.clone().unwrap_or_else(none))).collect();
-    assert_eq!(documented, found, "docs/security.md, {heading}");
+    assert_eq!(documented, found, "tests/liar/README.md, {heading}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
