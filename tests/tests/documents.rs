@@ -182,7 +182,9 @@ fn the_commands_of_the_page_on_sizing_work() {
 /// Adding, replacing and removing nodes, line by line.
 #[test]
 fn the_commands_of_the_page_about_members_work() {
-    let page = fs::read_to_string(house::root().join("docs/operations/members.md")).unwrap();
+    // tests/src/drills/changes.rs runs the section about moving.
+    let moving = quorate_tests::manual::read("docs/operations/members.md#moving-to-other-addresses");
+    let page = quorate_tests::manual::read("docs/operations/members.md").replace(&moving, "");
     let mut cluster = Cluster::start(3);
     let [client, peer, http] = free_ports();
     let of_machines = |(kind, line): (&str, &str)| {

@@ -54,13 +54,15 @@ def meaning(query, metrics):
 
 
 def check_documented(name, page):
+    if not page.startswith("operations/"):
+        sys.exit(f"{name}: choose a page below docs/operations, because the chart's manualUrl rewrites only those links")
     file, _, anchor = page.partition("#")
     text = (PAGES / file).read_text("utf-8") if (PAGES / file).is_file() else ""
     anchors = [title.lower().replace(" ", "-") for title in re.findall(r"^#+ (.*)", text, re.MULTILINE)]
     if not text or (anchor and anchor not in anchors):
         sys.exit(f"{name}: there is no docs/{page}")
-    if f"`{name}`" not in (PAGES / "operations/monitoring.md").read_text("utf-8"):
-        sys.exit(f"{name}: add it to docs/operations/monitoring.md")
+    if f"`{name}`" not in (PAGES / "reference/metrics.md").read_text("utf-8"):
+        sys.exit(f"{name}: add it to docs/reference/metrics.md")
 
 
 def rules(alerts, metrics, manual):

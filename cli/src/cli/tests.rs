@@ -27,8 +27,6 @@ fn the_pages_that_need_other_machines_spell_their_commands_right() {
         include_str!("../../../docs/operations/backup.md"),
         include_str!("../../../docs/operations/restore.md"),
         include_str!("../../../docs/ci.md"),
-        include_str!("../../../docs/operations/backup.md"),
-        include_str!("../../../docs/operations/restore.md"),
         include_str!("../../../docs/operations/auditor.md"),
     ];
     let mut commands = 0;
@@ -43,7 +41,7 @@ fn the_pages_that_need_other_machines_spell_their_commands_right() {
             }
         }
     }
-    assert_eq!(commands, 17);
+    assert_eq!(commands, 15);
 }
 
 #[test]

@@ -112,8 +112,8 @@ fn every_metric_is_in_both_tables_and_there_is_none_that_is_not_measured() {
 
     let table = METRICS.iter().map(|(name, ..)| (*name).to_owned()).collect::<BTreeSet<_>>();
     assert_eq!(table, emitted, "foundation/runtime/src/metric_table.rs");
-    let manual = text(&node.join("../docs/operations/monitoring.md"));
-    assert_eq!(names_of_metrics(&manual), emitted, "docs/operations/monitoring.md");
+    let manual = text(&node.join("../docs/reference/metrics.md"));
+    assert_eq!(names_of_metrics(&manual), emitted, "docs/reference/metrics.md");
 }
 
 #[test]
