@@ -270,12 +270,12 @@ fn an_interrupted_run_is_completed_by_the_next() {
     assert!(signed.contains("audit.trail.*"), "{signed}");
 }
 
-/// `make long NAME=deployment` executes the page.
+/// `make long NAME=deployment` executes the page. The rehearsal that follows the steps deploys nothing.
 #[test]
 fn the_deployment_guide_has_at_most_twelve_commands_and_a_valid_file() {
     let page =
         fs::read_to_string(house::root().join("docs/operations/deployment.md")).unwrap().replace("\\\n", "");
-    let lines = code_lines(&page);
+    let lines = code_lines(page.split_once("\n## Rehearse").unwrap().0);
     let mut commands = BTreeSet::new();
     for (_, line) in lines.iter().filter(|(kind, _)| kind.starts_with("sh")) {
         for statement in line.split([';', '&', '|']) {

@@ -1,28 +1,8 @@
-# Runs the commands of docs/operations/deployment.md as they are written. Sourced by tools/deploy-test.
+# Boots machines for the parts that need a real systemd, with all the restrictions of the units. Sourced by tools/deploy-test.
 #
-# Each machine is a Debian system that systemd-nspawn boots, in the network of machines.sh: so the service runs under a real systemd,
-# with all its restrictions. The newer package holds the same program.
+# Each machine is a Debian system that systemd-nspawn boots, in the network of machines.sh.
 
 debian_groups=()
-
-debian() {
-  say "from the package to a restore: docs/operations/deployment.md"
-  if [ "$(id -u)" != 0 ]; then skip "debian: needs root"; return; fi
-  have debootstrap debootstrap && have ip iproute2 && have systemd-nspawn systemd-container ||
-    { skip "debian: debootstrap or systemd-container is missing and cannot be installed"; return; }
-  local MACHINES=(ledger-{1..5} admin) work="$work/booted" ns="$ns-booted" machine_mode=booted tar name block names
-  mkdir -p "$work/blocks"
-  tar="$(base_system "" systemd,curl)" && machines_network || { skip "debian: no base system or no network namespaces"; return; }
-  RELEASE=0 tools/package deb "$quorate" "$work/home" >/dev/null
-  tools/package deb "$quorate" "$work/home/new" >/dev/null
-  for name in "${MACHINES[@]}"; do debian_boot "$name" "$tar"; done
-  machines_blocks docs/operations/deployment.md
-  for block in "$work"/blocks/*.sh; do
-    names="$(basename "$block" .sh | cut -d . -f 2 | tr , ' ')"
-    for name in $names; do machines_run "$block" "$name"; done
-  done
-  echo "every command of the page worked, under systemd"
-}
 
 debian_boot() {
   local name="$1" tree="$work/roots/$1" group groups=()

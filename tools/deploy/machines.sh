@@ -1,29 +1,66 @@
-# Runs the commands of docs/operations/deployment.md as they are written. Sourced by tools/deploy-test.
+# Runs the first step and the rehearsal of docs/operations/deployment.md, which need neither a package nor a company's services.
+# deployment.sh runs the whole guide. Sourced by tools/deploy-test.
 #
 # Each machine is a network namespace with its own address and home directory; a bridge in another namespace connects them. Where
-# namespaces cannot be made, the machines are the addresses 127.0.1.1 to 127.0.1.3. A script named scp copies between them.
+# namespaces cannot be made, the machines are the addresses 127.0.1.1 to 127.0.1.3. Scripts stand in for scp and systemctl.
 
-MACHINES=(ledger-1 ledger-2 ledger-3 client admin)
+MACHINES=(ledger-1 ledger-2 ledger-3 admin)
 # Additional environment variables for the next block on a booted machine.
 machine_variables=()
 
 machines() {
-  say "three machines: docs/operations/deployment.md"
+  say "three machines: docs/operations/deployment.md, without systemd"
+  local name block
   mkdir -p "$work/bin" "$work/blocks"
   ln -s "$quorate" "$work/bin/quorate"
+  ln -s /bin/true "$work/bin/systemd-tmpfiles"
   machines_scp >"$work/bin/scp"
-  chmod +x "$work/bin/scp"
-  for name in "${MACHINES[@]}"; do mkdir -p "$work/machines/$name"; done
+  machines_systemctl >"$work/bin/systemctl"
+  chmod +x "$work"/bin/{scp,systemctl}
+  for name in "${MACHINES[@]}"; do mkdir -p "$work/machines/$name" "$work/roots/$name/etc/quorate"; done
   machine_mode="loopback addresses"
   if [ "$(id -u)" = 0 ] && have ip iproute2 && machines_network; then
     machine_mode=namespaces
   else
     skip "network namespaces cannot be made here: the three machines are three loopback addresses"
   fi
-  machines_blocks docs/operations/deployment.md
-  [ "$(find "$work/blocks" -name '*.sh' | wc -l)" -ge 12 ] || fail "the page has too few blocks of commands"
-  for block in "$work"/blocks/*.sh; do machines_run "$block"; done
-  echo "every command of the page worked; the machines were $machine_mode"
+  # The machines share a file system, so each node keeps its data beside its configuration.
+  awk '/^## / { wanted = /^## (1\.|Rehearse)/ } wanted' docs/operations/deployment.md |
+    sed 's|/var/lib/quorate/data|data|' >"$work/guide.md"
+  machines_blocks "$work/guide.md"
+  [ "$(find "$work/blocks" -name '*.sh' | wc -l)" -ge 7 ] || fail "the page has too few blocks of commands"
+  for block in "$work"/blocks/*.sh; do
+    for name in $(machines_of "$block"); do machines_run "$block" "$name"; done
+  done
+  deployment_check admin 'quorate get greeting --at 1; quorate history greeting' 'hello again'
+  deployment_check ledger-3 'systemctl stop quorate; tail -n 1 quorate.log' stopped
+  # What the page says of a single node.
+  deployment_check ledger-2 'systemctl stop quorate'
+  deployment_check admin 'quorate --timeout 2s get greeting || echo "exit $?"' 'exit 3'
+  deployment_check admin 'quorate get greeting --max-staleness 1h' 'hello again'
+  echo "every command worked; the machines were $machine_mode"
+}
+
+# The machines that a block is for.
+machines_of() { basename "$1" | cut -d . -f 2 | tr , ' '; }
+
+# Starts, kills and stops the node of the machine in whose home directory it runs.
+machines_systemctl() {
+  cat <<'SCRIPT'
+#!/usr/bin/env bash
+set -euo pipefail
+case "$*" in
+  "enable --now quorate" | "start quorate")
+    nohup quorate server --config "../../roots/${PWD##*/}/etc/quorate/quorate.toml" >>quorate.log 2>&1 &
+    echo $! >quorate.pid ;;
+  "kill --kill-whom main --signal KILL quorate") kill -9 "$(cat quorate.pid)" ;;
+  "stop quorate")
+    kill "$(cat quorate.pid)" 2>/dev/null || true
+    while kill -0 "$(cat quorate.pid)" 2>/dev/null; do sleep 0.1; done
+    rm quorate.pid ;;
+  *) echo "systemctl: unexpected arguments: $*" >&2; exit 1 ;;
+esac
+SCRIPT
 }
 
 machines_network() {
@@ -87,7 +124,7 @@ machines_run() {
     command=(nsenter --all --target "$(cat "$work/roots/$name.pid")"
       env -i -C /root HOME=/root PATH=/usr/sbin:/usr/bin "${machine_variables[@]}" timeout 300 bash -euo pipefail -c "$(cat "$block")")
   else
-    sed -i 's/ledger-\([123]\)\.example/127.0.1.\1/g; s/ledger-\$node\.example/127.0.1.$node/g' "$block"
+    sed -i 's/ledger-\([123]\)\.example/127.0.1.\1/g; s/ledger-\$n\.example/127.0.1.$n/g' "$block"
   fi
   if ! (cd "$home" && "${command[@]}") >"$block.out" 2>&1 </dev/null; then
     cat "$block.out"
