@@ -5,7 +5,7 @@ import ssl
 
 from cluster import Cluster, resource
 from commands import apply, run, until
-from documents import install_operator
+from documents import guide_commands, install_operator
 from gateway import KEY, Gateway
 from integrations import start_cert_manager
 from platforms import PLAIN_GATEWAY
@@ -93,8 +93,8 @@ def built_in(world):
     operator_key = cluster.secret("operator", "tls.key")
     world.start_writer(cluster)
     old = published(cluster)
-    manual = (world.root / "docs/kubernetes.md").read_text()
-    run("bash", "-eo", "pipefail", "-c", manual.split("### Changing the authority")[1].split("```")[1].split("\n", 1)[1])
+    (commands,) = guide_commands(world, "Changing the authority")
+    run("bash", "-eo", "pipefail", "-c", commands)
     new = cluster.secret("authority", "tls.crt")
     until("clients can load both authorities", lambda: published(cluster) == old + new)
     restart(cluster, cluster.follower())

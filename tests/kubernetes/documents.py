@@ -9,12 +9,25 @@ from cluster import APP, Cluster, manifest
 from commands import refused, run, until
 
 MANIFESTS = "deploy/kubernetes"
+GUIDE = "docs/kubernetes.md"
+REFERENCE = "docs/reference/kubernetes.md"
 DRY_RUN = ["kubectl", "apply", "--dry-run=server", "--validate=strict", "--warnings-as-errors"]
 
 
-def sections(world, page):
-    """Runs the commands of a page, and yields each heading. Its `text` blocks must be in the output, where … stands for anything."""
-    for section in (world.root / page).read_text().split("\n## ")[1:]:
+def guide_section(world, heading):
+    """A section of the guide with its subsections, starting at the text of its heading."""
+    level, rest = re.search(rf"^(#+) ({heading}\n.*)", (world.root / GUIDE).read_text(), re.S | re.M).groups()
+    return re.split(rf"\n#{{2,{len(level)}}} ", rest)[0]
+
+
+def guide_commands(world, heading):
+    """The blocks of commands in a section of the guide."""
+    return re.findall(r"^```sh.*?\n(.*?)^```", guide_section(world, heading), re.S | re.M)
+
+
+def sections(world, heading):
+    """Runs the commands of a section, and yields each heading. Its `text` blocks must be in the output, where … stands for anything."""
+    for section in guide_section(world, heading).split("\n### "):
         said = None
         for kind, block in re.findall(r"^```(\w+).*?\n(.*?)^```", section, re.S | re.M):
             if kind == "sh":
@@ -26,13 +39,13 @@ def sections(world, page):
                     # On a busy machine, a member may be in doubt for a moment.
                     until(f"kubectl shows {line!r}", lambda: re.search(pattern, run(*last)))
                 else:
-                    assert re.search(pattern, said), f"{page} shows {line!r}, and the output is:\n{said}"
+                    assert re.search(pattern, said), f"{GUIDE} shows {line!r}, and the output is:\n{said}"
         if said is not None:
             yield section.split("\n")[0].lower()
 
 
 def install_operator(world):
-    next(sections(world, "docs/kubernetes.md"))
+    next(sections(world, "Install the operator"))
 
 
 def manifests(world):
@@ -56,7 +69,8 @@ def manifests(world):
 def validation(world):
     run("kubectl", "create", "-f", "-", input=json.dumps(manifest("rules", paused=True, storage={"size": "2Gi"})))
     patch = ["kubectl", "patch", "quoratecluster/rules", "--dry-run=server", "--type=merge", "--warnings-as-errors", "-p"]
-    for block in re.findall(r"^```yaml\n(.*?)^```", (world.root / "docs/kubernetes.md").read_text(), re.S | re.M):
+    pages = "".join((world.root / page).read_text() for page in [GUIDE, REFERENCE])
+    for block in re.findall(r"^```yaml\n(.*?)^```", pages, re.S | re.M):
         run(*patch, block)
     for expected, spec in [
         ("must be 1, 3, 5 or 7", {"members": 4}),
@@ -85,7 +99,7 @@ def validation(world):
 def helm(world):
     # Its operator has to do the work alone, with the permissions of one namespace.
     run("kubectl", "delete", "deployment", "--all", "-n", "quorate-system")
-    next(sections(world, "docs/kubernetes.md"))
+    next(sections(world, "Installing with Helm"))
     cluster = Cluster(world, "books", "books").change(access={"principals": [APP]}).ready()
     assert len(cluster.ids()) == 3
     cluster.quorate("put", "greeting", "hello")
@@ -95,7 +109,7 @@ def helm(world):
 
 
 def newcomer(world):
-    for heading in sections(world, "docs/kubernetes.md"):
+    for heading in sections(world, "Run a cluster"):
         if heading == "create a cluster":
             world.start_writer(Cluster(world, "ledger"))
         elif heading == "upgrade":

@@ -167,7 +167,7 @@ def admission(world):
 
 
 def statefulset(world):
-    list(sections(world, "docs/kubernetes.md"))
+    list(sections(world, "Kubernetes without an operator"))
     cluster = Cluster(world, "quorate", "ledger")
     gateway = Gateway(cluster)
     assert "PRIVATE KEY" not in json.dumps(cluster.get("configmaps/quorate-client"))

@@ -4,7 +4,7 @@ import json
 
 from cluster import APP, VERSION, Cluster
 from commands import refused, run, until
-from documents import MANIFESTS, install_operator
+from documents import MANIFESTS, guide_commands, install_operator
 
 
 def protection(cluster):
@@ -23,8 +23,7 @@ def hardened(world):
     cluster = Cluster(world, "ledger").create(members=1, expose={"domain": "ledger.example"}).ready()
     assert protection(cluster) == (True, True)
     assert "offline" in dict(cluster.events())["RecoveryKey"]
-    manual = (world.root / "docs/kubernetes.md").read_text().split("## Hardening")[1].split("```")
-    move_offline, put_back = (manual[block].split("\n", 1)[1] for block in [1, 3])
+    move_offline, put_back = guide_commands(world, "The recovery key")
     run("bash", "-eo", "pipefail", "-c", move_offline)
     yield "a new cluster is hardened; move the recovery key offline"
 
