@@ -133,8 +133,13 @@ fn the_commands_of_the_page_work() {
     issue_operator(&cluster, "operator-2");
     let successor = issue_operator(&cluster, "operator-3");
     let drill = Drill::on(&cluster).operator();
+    let upgrade = ManualPage::read("docs/operations/upgrade.md#requiring-signed-writes");
+    // The command for a hardened cluster changes nothing once the step is taken.
+    for kind in ["sh @unhardened", "sh @hardened"] {
+        done(drill.run(&format!("{} --yes", upgrade.blocks(kind)[0])));
+    }
     for command in ManualPage::read("docs/permissions.md#hardening").blocks("sh @operator") {
-        done(drill.run(&command.replace("hardening enable", "hardening enable --yes")));
+        done(drill.run(&command));
     }
     assert_eq!(shown_keys(&successor), ["operator valid"]);
     says(&operator(&cluster), "access list", 1, "revoked");
