@@ -169,8 +169,8 @@ fn run(document: &Path) -> (usize, usize) {
 
 #[test]
 fn the_commands_of_the_readme_work() {
-    let (ran, looked_up) = run(&house::root().join("README.md"));
-    assert!(ran >= 4 && looked_up >= 3, "{ran} commands, {looked_up} targets");
+    let (_, looked_up) = run(&house::root().join("README.md"));
+    assert!(looked_up >= 3, "{looked_up} targets");
 }
 
 #[test]

@@ -1,11 +1,12 @@
-//! The commands of docs/tutorial.md print what the page shows, and the README's transcript is an excerpt of that page.
+//! The commands of docs/tutorial.md and of the README print what the pages show.
 //!
 //! In a `console` block, a line that begins with `$ ` is a command, and the lines after it are its stdout and stderr. The
 //! comparison ignores spacing and what [`placeholder`] lists. Log indexes, sizes, revisions and artifact hashes must match.
+//! The README shows excerpts, in which `…` stands for any lines, or for the rest of a line.
 
 use std::{fs, thread, time::Duration};
 
-use quorate_tests::{drill::code_lines, house, process};
+use quorate_tests::{drill::code_lines, house, manual, process};
 
 use crate::documents::{LIMIT, Line, Machine, parse};
 
@@ -147,13 +148,53 @@ fn the_tutorial_shows_what_its_commands_print() {
     assert!(mismatches.is_empty(), "docs/tutorial.md is out of date:\n\n{}", mismatches.join("\n"));
 }
 
+/// Whether the normalised lines `shown` are `actual` with the omissions that `…` marks.
+fn is_excerpt(shown: &[String], actual: &[String]) -> bool {
+    let Some((line, rest)) = shown.split_first() else { return actual.is_empty() };
+    if line == "…" {
+        return (0..=actual.len()).any(|skipped| is_excerpt(rest, &actual[skipped..]));
+    }
+    actual.split_first().is_some_and(|(printed, later)| {
+        line.strip_suffix('…').map_or(line == printed, |start| printed.starts_with(start))
+            && is_excerpt(rest, later)
+    })
+}
+
 #[test]
-fn the_transcript_in_the_readme_is_an_excerpt_of_the_tutorial() {
-    let excerpt = steps(&read("README.md"));
-    assert!(excerpt.iter().any(|step| step.line.code == 4), "no artifact is refused: {excerpt:#?}");
-    let tutorial = steps(&read("docs/tutorial.md"));
-    let is_excerpt = tutorial.windows(excerpt.len()).any(|window| window == excerpt.as_slice());
-    assert!(is_excerpt, "copy these commands and their output from docs/tutorial.md again: {excerpt:#?}");
+fn the_readme_shows_what_its_commands_print() {
+    let all = steps(&read("README.md"));
+    assert!(all.len() >= 6 && all.iter().any(|step| step.line.code == 4), "{all:#?}");
+    let mut machine = Machine::new();
+    machine.leave_running("quorate dev");
+    for Step { line, output: shown } in &all {
+        let output = process::output(&mut machine.shell(&format!("exec 2>&1; {}", line.command)), LIMIT);
+        let actual = String::from_utf8_lossy(&output.stdout);
+        assert_eq!(output.status.code(), Some(line.code), "{}: {actual}", line.command);
+        assert!(
+            is_excerpt(&normalise(shown), &normalise(&actual)),
+            "$ {}\n--- the README shows:\n{shown}--- the command printed:\n{actual}",
+            line.command
+        );
+    }
+}
+
+/// `tests/scenarios/test_tables.py` runs that page against PostgreSQL.
+#[test]
+fn the_readme_quotes_the_page_on_tables() {
+    let (quoting, page) = (manual::read("README.md#make-a-database-tamper-evident"), read("docs/tables.md"));
+    let (quoted, tested) = (code_lines(&quoting), code_lines(&page));
+    assert!(quoted.len() >= 4, "{quoted:?}");
+    for (_, line) in quoted.into_iter().filter(|(_, line)| *line != "…") {
+        let wanted = line.strip_prefix("$ ").map_or(("output", line), |command| ("sh", command));
+        assert!(tested.contains(&wanted), "docs/tables.md does not have this line: {line}");
+    }
+}
+
+#[test]
+fn an_excerpt_omits_only_what_it_marks() {
+    let accepts = |shown| is_excerpt(&normalise(shown), &normalise("one\ntwo words\nthree"));
+    assert!(["…", "…\ntwo …\n…", "one\n…\nthree"].into_iter().all(accepts));
+    assert!(!["one\nthree", "one\ntwo words", "…\ntwo\n…", "…\nthree\none"].into_iter().any(accepts));
 }
 
 #[test]
