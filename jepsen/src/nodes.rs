@@ -57,8 +57,7 @@ impl Machines {
     /// A program on a machine.
     pub fn command(&self, id: u64, program: &Path) -> Command {
         let Some(network) = &self.network else { return Command::new(program) };
-        // Linux shares the processors between sessions first. Within one, what a node does at a low priority, such as checking a
-        // snapshot, would wait for all other nodes and the clients.
+        // Linux shares the processors between sessions first, so each node gets a share of its own, as on separate machines.
         let mut command = network.inside(id, Path::new("setsid"));
         command.arg(program);
         command

@@ -21,7 +21,7 @@ use prost::Message;
 use quorate_config::MIN_RESERVE;
 use quorate_proto::peer::v1 as pb;
 use tokio::{
-    sync::{Mutex, MutexGuard, oneshot},
+    sync::{Mutex, MutexGuard},
     time::Instant,
 };
 
@@ -251,7 +251,7 @@ impl SnapshotReceiver {
         let Expected { position, header, dir, .. } = expected;
         let (state, position, notes, checked) =
             (Arc::clone(&self.state), position.clone(), header.notes.clone(), dir.clone());
-        match at_low_priority(move || state.check_install(&position, &notes, &checked)).await? {
+        match blocking(move || state.check_install(&position, &notes, &checked)).await? {
             Ok(()) => Ok(()),
             Err(InstallError::Refused(why)) => {
                 rule_out_local_damage(expected, hashes).await?;
@@ -364,28 +364,6 @@ async fn to_completion<T: Send + 'static>(
 
 async fn blocking<T: Send + 'static>(f: impl FnOnce() -> T + Send + 'static) -> Result<T, Refusal> {
     host::blocking(f).await.map_err(|e| Refusal::Fault(e.to_string()))
-}
-
-/// Priority of a thread whose work can wait, as `nice` counts: of a busy core it gets a tenth.
-const LOW_PRIORITY: i32 = 10;
-
-/// The same on a thread of its own, at a lower priority than everything else on this machine: checking a snapshot keeps a
-/// core busy until it is done, and no write waits for it.
-async fn at_low_priority<T: Send + 'static>(f: impl FnOnce() -> T + Send + 'static) -> Result<T, Refusal> {
-    if host::is_simulated() {
-        return blocking(f).await;
-    }
-    let (done, result) = oneshot::channel();
-    let work = move || {
-        if let Err(error) = rustix::process::nice(LOW_PRIORITY) {
-            tracing::warn!(%error, "a snapshot is checked at the priority of everything else");
-        }
-        // The caller may be gone.
-        done.send(f()).ok();
-    };
-    let thread = std::thread::Builder::new().name("check".to_owned()).spawn(work);
-    thread.map_err(|error| Refusal::Fault(format!("no thread can be started: {error}")))?;
-    result.await.map_err(|error| Refusal::Fault(error.to_string()))
 }
 
 /// Checks what can be checked of a header alone.
