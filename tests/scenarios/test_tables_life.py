@@ -61,6 +61,8 @@ def test_every_value_is_restored_exactly(db):
     assert db.query('SELECT count(*) FROM "public.events"') == [(2,)]
     assert "whole name" in db.work.sh("quorate sql 'SELECT count(*) FROM events'")
     assert "no such table" in db.work.sh("quorate sql 'SELECT * FROM evnts'", 2)
+    assert "syntax error" in db.work.sh("quorate sql 'SELEC 1' --database unused.sqlite", 2)
+    assert db.work.sh("sqlite3 unused.sqlite 'SELECT count(*) FROM operations'").strip() == "0"
     db.sql(f"CREATE TABLE restored (LIKE {name} INCLUDING ALL)")
     db.work.sh(f"quorate table export '{name}' --into restored | psql -Xq {db.url}")
     digest = "SELECT md5(string_agg(t::text, '' ORDER BY id)) FROM {} AS t"
@@ -308,7 +310,12 @@ def test_a_trail_is_rotated_dropped_and_outlived(db):
     late = db.now()
     work.sh(f"quorate trail maintain {trail} --every month --keep 0s --archive-to archives")
     work.sh("quorate table history people id=1 --receipt-dir receipts --database fresh.sqlite")
-    erase(db, "people id=2")
+    # The local copy has the rows, so the first run records the erasure although it cannot reach the archive.
+    work.sh("mv archives away")
+    assert "was NOT changed" in erase(db, "people id=2", 1)
+    assert "was NOT changed" in erase(db, "people id=2", 1)
+    work.sh("mv away archives")
+    assert "rewrote the archive" in erase(db, "people id=2")
     assert "no baseline" in findings(db.verify(10, f"--since {late} --database late.sqlite"))
     db.accept("--baseline")
     db.sql("UPDATE people SET age = 0 WHERE id = 1")

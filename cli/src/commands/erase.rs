@@ -155,11 +155,22 @@ pub(super) struct Erasure<'a> {
 
 impl Erasure<'_> {
     /// Erases the values, and then removes those of rotated ledgers from their archives, including any that an earlier run left there.
-    pub(super) async fn apply(&self, access: &Archives) -> Result<Exit, CliError> {
+    async fn apply(&self, access: &Archives) -> Result<Exit, CliError> {
+        self.rewrite_archives(&self.execute().await?.rotated, access).await
+    }
+
+    /// As [`Self::apply`], but for the archives of all ledgers. A caller needs this if it cannot name the values of an earlier run.
+    pub(super) async fn apply_to_trail(&self, access: &Archives) -> Result<Exit, CliError> {
+        let mut rotated = BTreeSet::from_iter(self.execute().await?.rotated);
+        let members = self.scope.trail().members().iter().filter(|member| member.rotation.is_some());
+        rotated.extend(members.map(|member| member.ledger.name().to_owned()));
+        self.rewrite_archives(&Vec::from_iter(rotated), access).await
+    }
+
+    async fn rewrite_archives(&self, rotated: &[String], access: &Archives) -> Result<Exit, CliError> {
         let output = self.session.output;
-        let rotated = self.execute().await?.rotated;
         let spinner = output.spinner().with_message("rewriting archives");
-        let archives = Box::pin(apply_erasures(self.scope.trail(), &rotated, access)).await;
+        let archives = Box::pin(apply_erasures(self.scope.trail(), rotated, access)).await;
         spinner.finish_and_clear();
         let archives = archives.map_err(|error| CliError::Partly {
             done: "the erasures are recorded, but archives may still hold the values".to_owned(),

@@ -92,7 +92,11 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
         let mut mirror = Mirror::open(&target).await?;
         let is_query = match mirror.prepare(statement).await {
             // The views of captured tables exist only after the update.
-            Err(Error::Statement(_)) if !matches!(has_capture(&source.trail).await, Ok(false)) => true,
+            Err(Error::Statement(why))
+                if why.starts_with("no such ") && !matches!(has_capture(&source.trail).await, Ok(false)) =>
+            {
+                true
+            }
             prepared => prepared?,
         };
         if args.verify {

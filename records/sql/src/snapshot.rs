@@ -45,10 +45,7 @@ impl Mirror {
         source: &mut Source,
         progress: &dyn Fn(u64, u64),
     ) -> Result<Snapshot, Error> {
-        self.database.lock().await?;
-        let updated = Box::pin(self.update_locked(source, progress)).await?;
-        self.database.begin_read().await?;
-        self.database.unlock().await?;
+        let (updated, ()) = self.update_and_read(source, progress, |_, _| Ok::<_, Error>(())).await?;
         self.into_snapshot(source, updated, None).await
     }
 
@@ -67,9 +64,19 @@ impl Mirror {
         if !self.sqlite()?.is_autocommit() {
             self.database.run("COMMIT").await?;
         }
+        self.update_and_read(source, progress, |mirror, ledgers| derive(mirror.sqlite()?, ledgers)).await
+    }
+
+    /// The read transaction begins under the lock, so that it sees exactly this update.
+    async fn update_and_read<T, E: From<Error>>(
+        &mut self,
+        source: &mut Source,
+        progress: &dyn Fn(u64, u64),
+        derive: impl FnOnce(&Self, &[String]) -> Result<T, E>,
+    ) -> Result<(Updated, T), E> {
         self.database.lock().await?;
         let updated = Box::pin(self.update_locked(source, progress)).await?;
-        let derived = derive(self.sqlite()?, &updated.coverage.ledgers)?;
+        let derived = derive(self, &updated.coverage.ledgers)?;
         self.database.begin_read().await?;
         self.database.unlock().await?;
         Ok((updated, derived))

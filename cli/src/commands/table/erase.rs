@@ -66,14 +66,18 @@ async fn erase(session: &Session, args: &Args, access: &Archives) -> Result<Exit
         let rows = text::count(live, "row");
         session.output.warn(&format!("the database still has {rows} of these; the ledger keeps a digest of each, and records its next change"));
     }
-    if args.dry_run || values.is_empty() {
+    if args.dry_run {
         return erasure.report(None);
+    }
+    // The history has forgotten the values of an earlier run, but an archive may still hold them.
+    if values.is_empty() {
+        return erasure.apply_to_trail(access).await;
     }
     ask(&erasure, args.i_understand.as_deref())?;
     if let Some(rows) = &rows {
         history.record_erasure(rows, &args.reason).await?;
     }
-    let exit = erasure.apply(access).await?;
+    let exit = erasure.apply_to_trail(access).await?;
     // This removes the values from the local copy too.
     history.refresh().await?;
     crate::copy::warn_of_erased(session, &history.updated);
