@@ -13,7 +13,7 @@
 //! | 20, 21, 22 | in the place of 4, with `authenticate --detailed-exit-codes`: untrusted, unknown, unsupported |
 //!
 //! A library's error states its own kind, reason and next step ([`quorate_core::failure`]). In documents an error also
-//! has a `reason`, a word that stays ([`CliError::reason`]; `docs/programs.md` lists them).
+//! has a `reason`, a word that stays ([`CliError::reason`]; `docs/reference/messages.md` lists them).
 
 use std::io;
 use std::path::{Path, PathBuf};

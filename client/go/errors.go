@@ -75,7 +75,7 @@ func (e *VerificationError) Is(target error) bool {
 type RejectedError struct {
 	Endpoint string
 	Code     codes.Code
-	// Reason is a stable identifier, such as "ledger_frozen" or "quota_exceeded". docs/programs.md lists them.
+	// Reason is a stable identifier, such as "ledger_frozen" or "quota_exceeded". docs/reference/messages.md lists them.
 	Reason  string
 	Message string
 	// Precondition is the position of the precondition that failed, and Revision the actual revision of its key.

@@ -97,7 +97,7 @@ impl Kind {
 pub struct Diagnosis<'a> {
     /// Decides the exit code, the HTTP status and the Python exception.
     pub kind: Kind,
-    /// A word for programs that stays the same in later releases. `docs/programs.md` lists them.
+    /// A word for programs that stays the same in later releases. `docs/reference/messages.md` lists them.
     pub reason: &'a str,
     /// What a person can try next.
     pub next: Option<String>,

@@ -56,7 +56,7 @@ pub(crate) struct Failure<'a> {
     pub(crate) exit: u8,
     pub(crate) error: &'a str,
     pub(crate) next: Option<&'a str>,
-    /// A word that stays, whatever the text says (`docs/programs.md`).
+    /// A word that stays, whatever the text says (`docs/reference/messages.md`).
     pub(crate) reason: &'a str,
     /// Present if this machine failed after the cluster had applied a change.
     #[serde(skip_serializing_if = "std::ops::Not::not")]

@@ -3,7 +3,7 @@
 //! Contract: CI systems set a variable to the empty string if its value is not defined. Such a variable counts as unset,
 //! and so does one that holds only white space. The exceptions are the variables without which responses would be checked
 //! less strictly, or a call would go elsewhere or have other rights: [`Variable::read`] returns an error that names
-//! them. `docs/programs.md` has the same list.
+//! them. `docs/clients.md` has the same list.
 
 use std::env;
 use std::ffi::OsString;

@@ -26,7 +26,7 @@ var ErrRetrustRequired = errors.New("lifting a refusal requires an explicit retr
 // [*quorate.RejectedError].
 var ErrLiftDenied = errors.New("the caller may not lift a refusal")
 
-// The reasons with which nodes enforce seals (docs/programs.md).
+// The reasons with which nodes enforce seals (docs/reference/messages.md).
 const (
 	reasonSealed            = "sealed"
 	reasonAmendmentRequired = "amendment_required"

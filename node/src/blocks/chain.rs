@@ -4,7 +4,7 @@
 //! term): an entry that replaces another has a different term, so a stale record is never taken for the new
 //! entry.
 //!
-//! A follower checks every block *before* Raft sees it (trust.md, rule 6): the signature of its proposer, its
+//! A follower checks every block *before* Raft sees it (docs/security.md, rule 6): the signature of its proposer, its
 //! link to the chain, and a time at most a minute ahead of this node's clock,
 //! or of the others' if a majority of them agrees that this node's clock is wrong. A second block for an entry
 //! whose block is known is refused; if both are signed they are evidence, because a leader uses each (term,

@@ -1,7 +1,7 @@
 //! The signer: cosigns, with this node's own key, what this node computed itself.
 //!
 //! The checkpoints that a block makes are cosigned after the block was applied here, with the root computed
-//! here (trust.md, "Rules of a replica"). Before a signature leaves this module, the statement that it signs is
+//! here (docs/security.md, "Rules of a replica"). Before a signature leaves this module, the statement that it signs is
 //! durable: the last size, root and time per ledger go through the log store's group sync and its floor. So after any
 //! crash this node still knows what it signed, and never signs two roots for one size, nor a smaller size at a later
 //! time.

@@ -1,6 +1,6 @@
 //! Signing the newest checkpoint of a ledger again, so that its cosignatures say a later time.
 //!
-//! Nothing but the time changes: size and root are those signed before (trust.md, rule 5). Clients judge by these times
+//! Nothing but the time changes: size and root are those signed before (docs/security.md, rule 5). Clients judge by these times
 //! how old an answer is and which values have expired, so a ledger in which nobody writes needs it now and then. Only
 //! the newest checkpoint can be signed again, because a node never signs a smaller size later.
 //!
@@ -24,7 +24,7 @@ use super::{
 };
 use crate::sync::lock;
 
-/// Age from which a checkpoint is signed again when somebody asks, seconds (trust.md, rule 5).
+/// Age from which a checkpoint is signed again when somebody asks, seconds (docs/security.md, rule 5).
 const STALE_S: u64 = 10;
 
 /// How long a round of renewals waits for the other members, and the shortest time between two rounds for a ledger.

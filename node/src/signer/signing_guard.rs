@@ -178,7 +178,7 @@ pub(super) fn last_signed(log: &LogStore) -> Result<BTreeMap<LedgerName, LastSig
 }
 
 /// Checks that a state continues what this node signed: for each ledger, the root at the size last signed is the root
-/// that was signed (trust.md, rule 3). A state that ends before that size says nothing; the guard refuses to sign it
+/// that was signed (docs/security.md, rule 3). A state that ends before that size says nothing; the guard refuses to sign it
 /// again differently.
 ///
 /// # Errors

@@ -341,7 +341,7 @@ async fn hardening(client: &Client) -> Option<Finding> {
         client.cluster().as_str().rsplit_once('/').is_some_and(|(name, _)| name == DEVELOPMENT_NAME);
     let ok = |found: &str| Finding::ok("hardening", "the cluster", found);
     let warn = |found: &str| {
-        let next = "upgrade every node, then run `quorate hardening enable` (docs/permissions.md)";
+        let next = "upgrade every node, then run `quorate hardening enable` (docs/operations/upgrade.md)";
         Finding::warn("hardening", "the cluster", found, next)
     };
     Some(match proven {

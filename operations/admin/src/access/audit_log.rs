@@ -28,7 +28,7 @@ pub struct Recorded<T> {
     pub value: T,
 }
 
-/// An administrative action, as `docs/permissions.md` describes it.
+/// An administrative action, as `docs/reference/audit-records.md` describes it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the manual describes the fields")]
 pub struct Action {
@@ -40,7 +40,7 @@ pub struct Action {
     pub outcome: String,
 }
 
-/// A login with a token, as `docs/permissions.md` describes it.
+/// A login with a token, as `docs/reference/audit-records.md` describes it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the manual describes the fields")]
 pub struct Login {

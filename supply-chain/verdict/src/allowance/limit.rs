@@ -1,4 +1,4 @@
-//! The limits of one SBOM or attestation. `docs/notarizing.md` states them.
+//! The limits of one SBOM or attestation. `docs/reference/artifacts.md` states them.
 
 /// A limit that a document exceeds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

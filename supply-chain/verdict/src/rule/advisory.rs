@@ -1,4 +1,4 @@
-//! The stored form of advisories: their version ranges, the decisions that lift those, and exceptions (`docs/notarizing.md`, "Format").
+//! The stored form of advisories: their version ranges, the decisions that lift those, and exceptions (`docs/reference/notary-records.md`).
 //!
 //! Any writer can add a range, because that only refuses. Decisions and exceptions are stored under privileged keys, so nodes
 //! accept them only from a principal that may lift a refusal.

@@ -1,4 +1,4 @@
-//! The ledger keys that a verdict can depend on. Their format is frozen (`docs/notarizing.md`).
+//! The ledger keys that a verdict can depend on. Their format is frozen (`docs/reference/notary-records.md`).
 
 use std::fmt;
 
