@@ -97,7 +97,7 @@ groups:
         annotations:
           summary: "QuorateCluster {{ $labels.name }} has members whose roots differ"
           description: "quorate_operator_cluster_condition: 1 for the present status of each condition of a QuorateCluster."
-          runbook_url: "file:///usr/share/doc/quorate/manual/kubernetes.md#when-roots-differ"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/monitoring.md#clusters-of-the-operator"
       - alert: QuorateClusterUnavailable
         expr: |-
           quorate_operator_cluster_condition{condition="Available",status="False"} == 1
@@ -107,7 +107,7 @@ groups:
         annotations:
           summary: "QuorateCluster {{ $labels.name }} does not serve"
           description: "quorate_operator_cluster_condition: 1 for the present status of each condition of a QuorateCluster."
-          runbook_url: "file:///usr/share/doc/quorate/manual/kubernetes.md#alerts"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/monitoring.md#clusters-of-the-operator"
       - alert: QuorateGatewayVerificationFailed
         expr: |-
           quorate_gateway_verification_failures_total > 0
@@ -188,7 +188,7 @@ groups:
         annotations:
           summary: "A node has stopped serving because of a fault"
           description: "quorate_fault: 1 when this node has stopped because of a fault."
-          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/README.md"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/runbook/README.md#find-the-symptom"
       - alert: QuorateNodeNotReady
         expr: |-
           quorate_ready == 0 unless quorate_fault == 1
@@ -392,7 +392,7 @@ groups:
         annotations:
           summary: "Records are missing in _audit; the node's log has them"
           description: "quorate_trail_records_lost_total: Records that are in this node's log, and missing in _audit."
-          runbook_url: "file:///usr/share/doc/quorate/manual/permissions.md#the-audit-trail"
+          runbook_url: "file:///usr/share/doc/quorate/manual/operations/monitoring.md#the-audit-trail"
       - alert: QuorateWitnessBehind
         expr: |-
           quorate_witness_lag_seconds >= 300
