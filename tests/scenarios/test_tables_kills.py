@@ -31,7 +31,7 @@ def applied(subscriber):
 
 
 def recorded(bench):
-    """Reads the ledger's own keys as docs/reference/formats.md describes them, without the code that derives the tables."""
+    """Reads the ledger's own keys as the formats describe them, without the code that derives the tables."""
     query = "SELECT key, value FROM history WHERE key GLOB '_tables/*' AND key NOT GLOB '*/baseline/*'"
     query += " ORDER BY log_index, position"
     units, changes = collections.defaultdict(list), []
