@@ -84,8 +84,9 @@ async fn values_are_erased_by_prefix_by_age_and_from_a_list() {
     for _ in 0..2 {
         ledger.commit(puts(["person/4711"])).await.unwrap();
     }
+    ledger.commit(puts(["person/4711/address"])).await.unwrap();
     let page = || assert_eq!(run_page(&shell, "docs/operations/erasure.md"), 9);
-    assert_eq!(erased_by(&ledger, page).await, "person/4711@1 person/4711@2");
+    assert_eq!(erased_by(&ledger, page).await, "person/4711/address@1 person/4711@2");
 }
 
 fn nothing_is_erased_by_accident(shell: &Shell) {
