@@ -31,6 +31,13 @@ debian_boot() {
   fail "$name does not boot"
 }
 
+# A debug binary may name a prebuilt RocksDB by a path that the machine does not have. A preloaded copy takes its place.
+debian_preload_rocksdb() {
+  local tree="$work/roots/$1" library
+  for library in $(ldd "$quorate" | grep -oP '/\S+/rocksdb-[0-9.]+/\S+'); do install -D -t "$tree/opt/rocksdb" "$library"; done
+  for library in $(compgen -G "$tree/opt/rocksdb/librocksdb.*"); do echo "${library#"$tree"}" >"$tree/etc/ld.so.preload"; done
+}
+
 # The folders of this script's control groups, in the hierarchies by which systemd tracks processes.
 debian_own_groups() {
   local top

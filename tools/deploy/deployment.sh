@@ -22,6 +22,7 @@ deployment() {
     debian_boot "$name" "$tar"
     cat "$work/company/ca.crt" >>"$work/roots/$name/etc/ssl/certs/ca-certificates.crt"
     deployment_check "$name" 'apt-get install -y ./quorate_*.deb'
+    debian_preload_rocksdb "$name"
   done
   cp "$work"/company/{tls.crt,tls.key,cosign.pub} "$work/machines/admin"
 
@@ -29,6 +30,7 @@ deployment() {
     for name in $(machines_of "$block"); do
       machine_variables=()
       case "$block:$name" in
+        *.expect:*) continue ;;
         *.file.*) install -m 0600 "$block" "$work/machines/$name/${block##*.file.}"; continue ;;
         *:job) machine_variables=(ACTIONS_ID_TOKEN_REQUEST_URL='https://ci.example/actions?version=2' ACTIONS_ID_TOKEN_REQUEST_TOKEN=job) ;&
         *:laptop) cp "$work"/machines/admin/cluster/client/{*.policy,authority.crt} "$work/company/app.tar.gz" "$work/machines/$name" ;;
@@ -114,7 +116,7 @@ deployment_services() {
 
   deployment_check admin 'quorate backup create --out backup; quorate backup verify backup'
   # Removing the package stops its services, and keeps their keys and data.
-  deployment_check ledger-4 'apt-get remove -y quorate; test -s /etc/quorate/quorate.toml -a -d /var/lib/quorate/data
+  deployment_check ledger-4 'dpkg --remove quorate; test -s /etc/quorate/quorate.toml -a -d /var/lib/quorate/data
     systemctl show quorate quorate-gateway --property ActiveState | xargs' 'ActiveState=inactive ActiveState=inactive'
   for name in $(machines_of "${blocks[2]}"); do deployment_check "$name" 'systemctl disable --now quorate'; done
   deployment_check admin 'quorate backup restore backup --out restored \
