@@ -101,6 +101,8 @@ deployment_services() {
   local blocks name
   rm "$work"/blocks/*
   machines_blocks deploy/systemd/README.md
+  # The text blocks of this page are not output.
+  rm -f "$work"/blocks/*.expect
   blocks=("$work"/blocks/*.sh)
   [ ${#blocks[@]} = 3 ] || fail "deploy/systemd/README.md has a block that this test does not know"
 
