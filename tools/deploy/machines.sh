@@ -102,7 +102,7 @@ machines_blocks() {
   awk -v out="$work/blocks" '
     /^```sh @/ { split($2, word, "@"); name = sprintf("%s/%02d.%s", out, ++count, word[2]); file = name ".sh"; next }
     /^```[a-z]+ @[a-z]+ ./ { file = sprintf("%s/%02d.%s.file.%s", out, ++count, substr($2, 2), $3); next }
-    /^```text$/ { file = name ".expect"; next }
+    /^```text$/ && name != "" { file = name ".expect"; next }
     /^```/ { file = ""; next }
     file != "" { print > file }
   ' "$1"
