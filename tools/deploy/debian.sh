@@ -35,7 +35,10 @@ debian_boot() {
 debian_preload_rocksdb() {
   local tree="$work/roots/$1" library
   for library in $(ldd "$quorate" | grep -oP '/\S+/rocksdb-[0-9.]+/\S+'); do install -D -t "$tree/opt/rocksdb" "$library"; done
-  for library in $(compgen -G "$tree/opt/rocksdb/librocksdb.*"); do echo "${library#"$tree"}" >"$tree/etc/ld.so.preload"; done
+  # Its C++ library comes first, because apt-get would load the system's older one.
+  for library in "$tree"/opt/rocksdb/lib{stdc++,rocksdb}.*; do
+    [ ! -e "$library" ] || echo "${library#"$tree"}" >>"$tree/etc/ld.so.preload"
+  done
 }
 
 # The folders of this script's control groups, in the hierarchies by which systemd tracks processes.
