@@ -91,16 +91,18 @@ async fn a_follower_is_started_from_an_older_copy() {
     let follower = cluster.leader(&cluster.client("trust")).await % 3 + 1;
     let data = cluster.path().join(format!("node-{follower}/data"));
     let older = cluster.path().join("older");
-    // If the copy held an unsigned checkpoint, the follower would sign it after a larger one, and be convicted before it is stuck.
+    // The follower is convicted if it signs a checkpoint of the copy after a larger one. The copy therefore holds no unsigned checkpoint,
+    // and the lost write is in a ledger whose old checkpoint `status` does not ask it to sign again.
+    cluster.client("trust").create_ledger("unread").await.unwrap();
     let signed_by_all = Transaction::new().put("first", "value").min_cosigners(3);
-    cluster.client("trust").ledger("default").commit(signed_by_all).await.unwrap();
+    cluster.client("trust").ledger("unread").commit(signed_by_all).await.unwrap();
     cluster.kill(follower);
     quorate_tests::folder::copy(&data, &older).unwrap();
     cluster.start_node(follower);
     cluster.wait_ready();
     cluster
         .client("trust")
-        .ledger("default")
+        .ledger("unread")
         .commit(Transaction::new().put("key", "value").min_cosigners(3))
         .await
         .unwrap();

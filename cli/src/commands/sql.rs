@@ -21,7 +21,7 @@ use crate::session::{Session, reading};
 The command brings a local SQLite copy of the ledger up to date, runs the query, and names the
 certified checkpoint as of which the result holds. Every row is verified as it arrives. The first
 run copies the whole ledger, or every ledger of a trail. The main tables, each of which also has
-the column ledger (docs/sql.md lists all of them):
+the column ledger (docs/reference/sql-schema.md lists all of them):
 
   events          stream, key, log_index, position, time, author, value, json, erased_at
   current_values  key, revision, log_index, time, author, value, json, expires_at

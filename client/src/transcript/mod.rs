@@ -1,7 +1,7 @@
 //! Reads ledgers as of one point each, from responses that can be saved and verified again without a cluster.
 //!
 //! The same code verifies a response when it is fetched and when it is read from a file. It trusts only the policy: no trust store, no
-//! clock and no error of a node. `docs/offline-verdicts.md` describes the format.
+//! clock and no error of a node. `docs/reference/verdict-file.md` describes the format.
 
 mod format;
 #[cfg(feature = "fuzzing")]

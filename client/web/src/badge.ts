@@ -1,4 +1,4 @@
-/** `<quorate-badge>`: what the ledger says about a SHA-256, verified in the visitor's browser. docs/web.md has its attributes. */
+/** `<quorate-badge>`: what the ledger says about a SHA-256, verified in the visitor's browser. See docs/reference/web.md. */
 
 import { Client, QuorateError, type Status, type Verdict } from './index.js'
 

@@ -194,7 +194,7 @@ export interface GateDecision {
 
 /** One reason to refuse an artifact. Its texts quote the ledger. */
 export interface Refusal {
-  /** The rule that is broken, such as `untrusted`, `components` or `restore` (docs/gates.md). */
+  /** The rule that is broken, such as `untrusted`, `components` or `restore` (docs/reference/gate-policy.md). */
   rule: string
   reason: string
   /** What to do about it. */

@@ -16,7 +16,7 @@ cluster:
   imagePullSecrets: []
   members: 3
   # New clusters are hardened and require signed writes. This takes the permanent upgrade step for a cluster of release 0.3.0 or
-  # earlier (docs/kubernetes.md). It needs the operator. For a StatefulSet, run `quorate hardening enable`.
+  # earlier (docs/operations/upgrade.md). It needs the operator. For a StatefulSet, run `quorate hardening enable`.
   # signedWrites: true
   storage:
     size: 10Gi

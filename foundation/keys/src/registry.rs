@@ -1,4 +1,4 @@
-//! Every reserved family of keys. The formats are frozen, and `docs/operations/erasure.md` lists them for users.
+//! Every reserved family of keys. The formats are frozen, and `docs/reference/reserved-keys.md` lists them for users.
 
 use crate::family::Erasure::{Protected, Routine};
 use crate::family::Family;
@@ -132,10 +132,10 @@ mod tests {
             format!("| `{}{}` | {} | {effect} |\n", family.prefix, family.suffix, family.owner)
         };
         let table: String = ALL.iter().map(row).collect();
-        let page = include_str!("../../../docs/operations/erasure.md");
+        let page = include_str!("../../../docs/reference/reserved-keys.md");
         assert!(
             page.contains(&format!("---|\n{table}\n")),
-            "docs/operations/erasure.md needs this table:\n{table}"
+            "docs/reference/reserved-keys.md needs this table:\n{table}"
         );
     }
 }

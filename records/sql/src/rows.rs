@@ -145,7 +145,7 @@ fn artifact(key: &str, value: &[u8]) -> Option<serde_json::Value> {
     }))
 }
 
-/// The fields that the view `attestations` shows, if the key lists an attestation (`docs/sigstore.md`).
+/// The fields that the view `attestations` shows, if the key lists an attestation (`docs/reference/sigstore.md`).
 fn attestation(key: &str, value: &[u8]) -> Option<serde_json::Value> {
     #[derive(serde::Deserialize)]
     struct Reference {

@@ -28,8 +28,7 @@ pub enum ConfigError {
 
 impl Diagnose for ConfigError {
     fn diagnose(&self) -> Diagnosis<'_> {
-        Kind::Config
-            .advise("docs/gates.md describes gate policies, and docs/gates.md the list of repositories")
+        Kind::Config.advise("docs/gates.md describes gate policies and the list of repositories")
     }
 }
 

@@ -1,4 +1,4 @@
-// Package purl decides whether the untrust of one package URL applies to another (docs/notarizing.md, "Package URLs").
+// Package purl decides whether the untrust of one package URL applies to another (docs/reference/artifacts.md).
 //
 // A digest can be recorded with a package URL, and then fails if any spelling of that URL is untrusted. General-purpose libraries
 // normalise URLs differently, and the results here are hashed into ledger keys.

@@ -290,8 +290,8 @@ spec:
                     properties:
                       principal:
                         description: >-
-                          The principal in spec.access that writes the log. It needs the role notary on
-                          the log's ledger.
+                          The principal in spec.access that writes the log. It needs the roles writer and
+                          builder on the log's ledger.
                         maxLength: 63
                         pattern: ^[a-z0-9]([a-z0-9-]*[a-z0-9])?$
                         type: string

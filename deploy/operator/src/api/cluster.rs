@@ -265,7 +265,7 @@ pub(crate) struct Sigstore {
     /// Secret with the log's signing key, log.key.
     #[schemars(length(min = 1))]
     pub(crate) secret_name: String,
-    /// The principal in spec.access that writes the log. It needs the role notary on the log's ledger.
+    /// The principal in spec.access that writes the log. It needs the roles writer and builder on the log's ledger.
     #[schemars(length(max = 63), pattern(r"^[a-z0-9]([a-z0-9-]*[a-z0-9])?$"))]
     pub(crate) principal: String,
 }

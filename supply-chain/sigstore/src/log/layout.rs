@@ -1,4 +1,4 @@
-//! The keys under which a log is stored. Their format is stable, and `docs/sigstore.md` describes it.
+//! The keys under which a log is stored. Their format is stable, and `docs/reference/sigstore.md` describes it.
 
 use quorate_client::{Hash, Revision, TreeSize, Value};
 use quorate_core::hash::sha256;

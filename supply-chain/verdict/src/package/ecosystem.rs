@@ -1,4 +1,4 @@
-//! Which names are equal in each ecosystem. `quorate-versions` defines the versions, and `docs/incidents.md` has the table.
+//! Which names are equal in each ecosystem. `quorate-versions` defines the versions, and `docs/reference/advisories.md` has the table.
 //!
 //! Contract: [`Ecosystem::kind`] is hashed into ledger keys, so no type may gain or lose a synonym.
 
