@@ -252,11 +252,11 @@ quorate backup verify $(grep -o "s3://[^ ]*" quorate-backup) -o json >backup.jso
   jq -e .signed_writes "$admin/hardening.json" >/dev/null || fail "the cluster does not require signed writes"
   for name in old current; do
     missing="$(comm -23 <(sed "s|.*|$name/& value-&|" "$load/$name.acknowledged" | sort) \
-      <(jq -r '.items[] | "\(.key) \(.value)"' "$admin/orders.json" | sort))"
+      <(jq -r '.items[] | "\(.key.utf8) \(.value.utf8)"' "$admin/orders.json" | sort))"
     [ -z "$missing" ] || fail "acknowledged writes are lost: $missing"
   done
   upgrade_on outside "./as current gate authenticate -l builds \$(sed 's|^|pkg:generic/load@1.|' load/packager.acknowledged)"
-  jq -e --slurpfile now "$admin/checkpoint.json" 'any(.ledgers[]; .ledger == "orders" and .size >= $now[0].size)' \
+  jq -e --slurpfile now "$admin/checkpoint.json" 'any(.ledgers[]; .ledger == "orders" and (.size | tonumber) >= ($now[0].size | tonumber))' \
     "$admin/backup.json" >/dev/null || fail "the backup lacks the latest writes"
   echo "$(cat "$load"/*.acknowledged | wc -l) acknowledged writes, $stages stages"
 }
