@@ -256,7 +256,8 @@ quorate backup verify $(grep -o "s3://[^ ]*" quorate-backup) -o json >backup.jso
     [ -z "$missing" ] || fail "acknowledged writes are lost: $missing"
   done
   upgrade_on outside "./as current gate authenticate -l builds \$(sed 's|^|pkg:generic/load@1.|' load/packager.acknowledged)"
-  jq -e --slurpfile now "$admin/checkpoint.json" 'any(.ledgers[]; .ledger == "orders" and (.size | tonumber) >= ($now[0].size | tonumber))' \
+  jq -e --slurpfile now "$admin/checkpoint.json" \
+    'any(.ledgers[]; .ledger == "orders" and (.size | tonumber) >= ($now[0].size | tonumber))' \
     "$admin/backup.json" >/dev/null || fail "the backup lacks the latest writes"
   echo "$(cat "$load"/*.acknowledged | wc -l) acknowledged writes, $stages stages"
 }
