@@ -4,7 +4,8 @@ use std::fs;
 
 use crate::house::root;
 
-/// Returns a page, such as `docs/sql.md`. With an anchor, as in `docs/sql.md#limits`, it returns that section with its subsections.
+/// Returns a page, such as `docs/notarizing.md`. With an anchor, as in `docs/notarizing.md#limits`, it returns that section
+/// with its subsections.
 ///
 /// # Panics
 /// If there is no such page or section.

@@ -118,7 +118,7 @@ def page(binary: Path) -> Iterator[str]:
     yield "# Command-line reference"
     yield (
         "This page lists every command and option of `quorate`. `quorate help COMMAND` prints the same text.\n"
-        "The fields that `--output json` prints are described in [JSON output](../documents.md)."
+        "The fields that `--output json` prints are described in [JSON output](documents.md)."
     )
     yield code_block(root.usage)
     yield from paragraphs(root.details)

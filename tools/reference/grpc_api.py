@@ -112,7 +112,7 @@ def page(root: Path) -> Iterator[str]:
     yield (
         f"Every node serves the package `{PACKAGE}` on its client port, with the services {' and '.join(services)}.\n"
         "For examples, see [the guide for applications](../programs.md). The byte strings in proofs are specified in\n"
-        "[Formats](../formats.md)."
+        "[Formats](formats.md)."
     )
     for file in files:
         yield from File(file).render()
