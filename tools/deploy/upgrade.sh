@@ -175,16 +175,19 @@ upgrade_record_artifacts() {
   done
   jq -n '{id: "MAL-0000-1", modified: "2026-01-05T00:00:00Z",
     affected: [{package: {ecosystem: "npm", name: "widget"}, ranges: [{type: "SEMVER", events: [{introduced: "0"}]}]}]}' >"$files/feed.json"
-  for name in job laptop outside; do cp "$files"/* "$work/company/app.tar.gz" "$work/machines/$name"; done
+  for name in admin job laptop outside; do cp "$files"/* "$work/company/app.tar.gz" "$work/machines/$name"; done
   upgrade_on job 'for file in *.tar; do quorate notarize -l builds $file --sbom ${file%.tar}.cdx.json; done'
-  upgrade_on laptop 'quorate notarize -l builds *.tar'
+  upgrade_on laptop 'quorate login; quorate notarize -l builds *.tar'
   upgrade_on job 'quorate authenticate *.tar --gate gate.toml'
+  # The provider's tokens last eight seconds, and a command that exits during a renewal loses the rotated refresh token.
   upgrade_on laptop "export QUORATE_LEDGER=builds
+quorate() { command quorate login && command quorate \"\$@\"; }
 quorate untrust untrust.tar
 quorate untrust pkg:npm/left-pad@1.3.0
 quorate untrust 'pkg:npm/tracelog@>=2.0.0,<2.15.0' --advisory DEMO-1
-quorate advisory exempt DEMO-1 exempt.tar --expires-in 1d --reason 'lookups are disabled'
 quorate advisory import feed.json"
+  # In the previous release, a login cannot grant an exception.
+  upgrade_on admin "quorate advisory exempt -l builds DEMO-1 exempt.tar --expires-in 1d --reason 'lookups are disabled'"
 }
 
 # upgrade_gate MACHINE COMMAND: exactly the expected artifacts pass, and the others are refused as untrusted, not for want of an approval.
