@@ -21,13 +21,10 @@ use crate::output::{Output, Table, text};
 use crate::process::StopSignal;
 use crate::session::{Session, client_builder, with_archives};
 
-/// Priority of a backup, as `nice` counts.
-const NICE: i32 = 10;
-
 /// Back up all ledgers, or update an earlier backup incrementally
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The backup runs at low priority while the cluster stays online. Every entry is verified against a
+The backup runs while the cluster stays online. Every entry is verified against a
 certified checkpoint before it is written. Running the command again with the same --out adds only
 new entries; a backup of another cluster or another history is rejected. An interrupted run leaves
 the earlier backup intact, and the next run resumes where it stopped.
@@ -88,8 +85,6 @@ pub(super) fn run(global: &Global, args: &Args) -> Result<Exit, CliError> {
             follow(session, &args.to, recipients, args.listen).await
         });
     }
-    // On the machine of a node, the node's own work goes first. If this is refused, the backup is made anyway.
-    rustix::process::nice(NICE).ok();
     with_archives(global, archives.clone(), async |session| create(global, session, args, archives).await)
 }
 
