@@ -260,6 +260,7 @@ mod ledger_tests {
         async fn new() -> Self {
             let cluster = MemoryCluster::new();
             cluster.create_ledger("log");
+            // The tests pause the clock, so this expires only if the cluster is unavailable, and not on a busy machine.
             let client = cluster.builder().timeout(Duration::from_millis(200)).build().unwrap();
             let ledgers = vec![client.ledger("default"), client.ledger("log")];
             for ledger in &ledgers {
@@ -303,7 +304,7 @@ mod ledger_tests {
         }
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_decision_is_kept_until_something_that_it_read_is_written() {
         for (ledger, written) in [(0, "got"), (0, "other"), (0, "history"), (0, "listed/new"), (1, "signers")]
         {
@@ -320,7 +321,7 @@ mod ledger_tests {
         }
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_write_during_an_evaluation_counts_although_another_check_has_read_past_it() {
         let fixture = Fixture::new().await;
         let slow = fixture.evaluate().await;
@@ -337,7 +338,7 @@ mod ledger_tests {
         assert!(!fixture.has("slow").await);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn nothing_is_kept_across_an_erasure_or_a_log_that_cannot_be_read() {
         let fixture = Fixture::new().await;
         fixture.insert("app", fixture.evaluate().await);
@@ -352,7 +353,7 @@ mod ledger_tests {
         assert!(fixture.cache.get(&[key("app")], &heads, LIFETIME).await[0].is_none());
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_decision_that_is_due_for_renewal_serves_other_checks_until_it_expires() {
         let fixture = Fixture::new().await;
         fixture.insert("app", fixture.evaluate().await);

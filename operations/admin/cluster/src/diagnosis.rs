@@ -494,11 +494,11 @@ mod tests {
     fn each_trouble_leads_to_its_page() {
         let first = |status: Status| reported("x", &status, (0, 0)).remove(1);
         for (trouble, verdict, page) in [
-            (Trouble::Slow, Verdict::Warn, "slow-disk.md"),
-            (Trouble::ClockWrong, Verdict::Warn, "clock-wrong.md"),
-            (Trouble::DiskNearlyFull, Verdict::Warn, "disk-full.md"),
-            (Trouble::LeaderStalled, Verdict::Fail, "leader-stalled.md"),
-            (Trouble::FollowerStuck, Verdict::Fail, "follower-stuck.md"),
+            (Trouble::Slow, Verdict::Warn, "disks.md#slow-disk"),
+            (Trouble::ClockWrong, Verdict::Warn, "time.md#wrong-clock"),
+            (Trouble::DiskNearlyFull, Verdict::Warn, "disks.md#full-disk"),
+            (Trouble::LeaderStalled, Verdict::Fail, "availability.md#stalled-leader"),
+            (Trouble::FollowerStuck, Verdict::Fail, "availability.md#stuck-follower"),
             (Trouble::Unspecified, Verdict::Fail, "README.md"),
         ] {
             let found = first(Status { limitation: "x".into(), trouble: trouble.into(), ..status(1, 1) });
