@@ -301,6 +301,18 @@ def test_a_second_capture_waits_and_the_first_reports_its_health(db):
     assert db.changes("people id=5") == ["insert"]
 
 
+def test_a_repeated_erasure_rewrites_the_archive_that_the_first_could_not(db):
+    work, trail = db.work, db.work.ledger
+    read, write = "--identity age.key", "--recipients-file age.pub"
+    work.sh(f"age-keygen -o age.key && age-keygen -y age.key > age.pub && quorate trail create {trail}")
+    db.capture("people --alter-tables")
+    work.sh(f"quorate trail rotate {trail}")
+    work.sh(f"quorate trail maintain {trail} --every month --keep 0s --archive-to archives {read} {write}")
+    for _ in range(2):
+        assert "was NOT changed" in erase(db, f"people id=2 {read}", 1)
+    assert "rewrote the archive" in erase(db, f"people id=2 {read} {write}")
+
+
 def test_a_trail_is_rotated_dropped_and_outlived(db):
     work, trail = db.work, db.work.ledger
     work.sh(f"quorate trail create {trail}")
@@ -310,12 +322,7 @@ def test_a_trail_is_rotated_dropped_and_outlived(db):
     late = db.now()
     work.sh(f"quorate trail maintain {trail} --every month --keep 0s --archive-to archives")
     work.sh("quorate table history people id=1 --receipt-dir receipts --database fresh.sqlite")
-    # The local copy has the rows, so the first run records the erasure although it cannot reach the archive.
-    work.sh("mv archives away")
-    assert "was NOT changed" in erase(db, "people id=2", 1)
-    assert "was NOT changed" in erase(db, "people id=2", 1)
-    work.sh("mv away archives")
-    assert "rewrote the archive" in erase(db, "people id=2")
+    erase(db, "people id=2")
     assert "no baseline" in findings(db.verify(10, f"--since {late} --database late.sqlite"))
     db.accept("--baseline")
     db.sql("UPDATE people SET age = 0 WHERE id = 1")

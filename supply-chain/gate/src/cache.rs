@@ -359,7 +359,6 @@ mod ledger_tests {
         fixture.insert("app", fixture.evaluate().await);
         let heads = fixture.heads().await;
         let has = async |max_age| fixture.cache.get(&[key("app")], &heads, max_age).await[0].is_some();
-        tokio::time::pause();
         tokio::time::advance(RENEWAL_AGE).await;
         assert!(!has(RENEWAL_AGE).await);
         assert!(has(LIFETIME).await);
