@@ -16,17 +16,18 @@ use std::future::Future;
 use std::io::Read as _;
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError, mpsc};
+use std::sync::{LazyLock, Mutex, MutexGuard, OnceLock, PoisonError, mpsc};
 use std::time::Duration;
 use std::{fs, io, thread};
 
+use futures::future::BoxFuture;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 use signal_hook::low_level;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use crate::error::CliError;
 use crate::output::text;
@@ -55,6 +56,27 @@ pub(crate) fn key_or_random(given: Option<&str>) -> Result<String, CliError> {
     Ok(given.map_or_else(|| hex::encode(bytes), str::to_owned))
 }
 
+/// How long the end of a command waits for the tasks of [`spawn_graceful`].
+const GRACE: Duration = Duration::from_secs(10);
+
+/// Announces the end of a command. Each of those tasks holds a receiver until it has finished.
+static ENDING: LazyLock<watch::Sender<()>> = LazyLock::new(watch::Sender::default);
+
+/// Starts a background task that must not be cut off. It gets a future that is ready once the command has ended.
+pub(crate) fn spawn_graceful<F>(task: impl FnOnce(BoxFuture<'static, ()>) -> F)
+where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let (mut ending, running) = (ENDING.subscribe(), ENDING.subscribe());
+    let task = task(Box::pin(async move {
+        ending.changed().await.ok();
+    }));
+    tokio::spawn(async move {
+        task.await;
+        drop(running);
+    });
+}
+
 /// Runs `work` to its end on several threads. Blocking work that is still running then is abandoned after two seconds: it
 /// must not keep a process that was asked to stop.
 pub(crate) fn block_on<T>(work: impl Future<Output = Result<T, CliError>>) -> Result<T, CliError> {
@@ -64,6 +86,8 @@ pub(crate) fn block_on<T>(work: impl Future<Output = Result<T, CliError>>) -> Re
     // Without `dyn`, all that a command awaits is compiled three times: once for each place where the runtime polls it.
     let work: Pin<&mut dyn Future<Output = _>> = pin!(work);
     let done = runtime.block_on(work);
+    ENDING.send_replace(());
+    runtime.block_on(async { tokio::time::timeout(GRACE, ENDING.closed()).await.ok() });
     runtime.shutdown_timeout(Duration::from_secs(2));
     done
 }

@@ -331,7 +331,7 @@ pub(crate) async fn stay_logged_in(global: &Global, builder: &ClientBuilder) -> 
         if let Err(error @ LoginError::Foreign(_)) = renewal.renew_if_due(&client).await {
             global.output().warn(&format!("the login will not be renewed: {error}"));
         }
-        tokio::spawn(renewal.keep_alive(client));
+        process::spawn_graceful(|stop| renewal.keep_alive_until(client, stop));
     }
     Ok(())
 }

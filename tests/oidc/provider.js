@@ -5,6 +5,8 @@
 //   <job> <audience> [<algorithm>]   a token, which it gets from itself as the job would
 //   groups <person> [<group>...]     sets the groups of a person
 //   confirm <person> <user code>     confirms a device code, in place of the person's browser
+//   hold                             waits until a refresh token has been replaced, and withholds the response
+//   release                          sends that response
 //
 // A job of `team/app` can also ask for a token as on GitHub Actions: `GET /actions?…&audience=<audience>` with the bearer `job`.
 import { createHash, generateKeyPairSync } from 'node:crypto'
@@ -87,6 +89,15 @@ provider.use(async (ctx, next) => {
   if (device_code && createHash('sha256').update(code_verifier).digest('base64url') !== challenge) refuse('invalid_grant')
 })
 
+let onRefresh, release
+provider.use(async (ctx, next) => {
+  await next()
+  if (!onRefresh || ctx.oidc?.body?.grant_type !== 'refresh_token') return
+  onRefresh()
+  onRefresh = undefined
+  await new Promise((resolve) => (release = resolve))
+})
+
 async function token(job, audience, algorithm = 'ES256') {
   const body = new URLSearchParams({
     grant_type: 'client_credentials',
@@ -127,6 +138,8 @@ for await (const line of createInterface({ input: process.stdin })) {
   const [first, ...rest] = line.split(' ')
   if (first === 'groups') groups.set(rest[0], rest.slice(1))
   if (first === 'confirm') await confirm(...rest)
+  if (first === 'hold') await new Promise((resolve) => (onRefresh = resolve))
+  if (first === 'release') release()
   console.log(jobs.includes(first) ? await token(first, ...rest) : 'done')
 }
 process.exit(0)

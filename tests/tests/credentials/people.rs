@@ -76,6 +76,35 @@ fn a_provider_can_require_pkce_and_a_client_secret() {
 }
 
 #[test]
+fn a_command_that_ends_during_a_renewal_keeps_the_new_refresh_token() {
+    let Some(mut provider) = Provider::start() else { return };
+    let cluster = company(&provider);
+    let (operator, person) = (operator(&cluster), machine(&cluster, "laptop"));
+    provider.ask("groups ada eng");
+    log_in(&person, &mut provider, "ada");
+    let mut watch = person.command("watch -l builds --since 0 --limit 2".split(' '));
+    let mut watch = watch.stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(watch.stdout.take().unwrap()).lines();
+    // Once it prints, the command is past the renewal that it awaits at its start.
+    ok(&operator, "put first v -l builds");
+    lines.next().unwrap().unwrap();
+
+    provider.ask("hold");
+    ok(&operator, "put last v -l builds");
+    // This is the time in which a command that does not wait would exit.
+    std::thread::sleep(Duration::from_secs(1));
+    provider.ask("release");
+    assert!(process::wait(&mut watch, LIMIT));
+
+    let logins = || ok(&operator, "access logins -o json").document()["logins"].as_array().unwrap().len();
+    let before = logins();
+    wait_until("the login has been renewed again", || {
+        ok(&person, "put k v -l builds");
+        logins() > before
+    });
+}
+
+#[test]
 fn a_person_logs_in_writes_is_named_in_the_trail_and_loses_access_with_the_group() {
     let Some(mut provider) = Provider::start() else { return };
     let mut cluster = company(&provider);

@@ -86,10 +86,16 @@ impl Renewal {
 
     /// Renews the login for as long as the future is polled. [`Renewal::expired`] reports a failure.
     pub async fn keep_alive(self, client: Client) {
+        self.keep_alive_until(client, std::future::pending()).await;
+    }
+
+    /// Renews the login until `stop` is ready, and then finishes a renewal that has begun. A provider may replace the refresh token
+    /// in its response, so a process that exits before it has saved that response loses the login.
+    pub async fn keep_alive_until(self, client: Client, stop: impl Future<Output = ()>) {
+        let mut stop = std::pin::pin!(stop);
         let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
         let mut pause = backoff.next_delay();
-        loop {
-            tokio::time::sleep(pause).await;
+        while tokio::time::timeout(pause, &mut stop).await.is_err() {
             pause = self.pause_after(&self.renew_if_due(&client).await, &mut backoff);
         }
     }
