@@ -10,16 +10,25 @@ deployment() {
   have debootstrap debootstrap && have ip iproute2 && have systemd-nspawn systemd-container &&
     have openssl openssl && have npm npm ||
     { skip "deployment: debootstrap, systemd-container, openssl or npm is missing and cannot be installed"; return; }
-  local booted=(ledger-{1..4} admin job laptop) work="$work/deployment" ns="$ns-deploy" machine_mode=booted tar name block
-  local MACHINES=("${booted[@]}" sso) machine_variables
+  local booted=(ledger-{1..4} admin job laptop) work="$work/deployment" ns="$ns-deploy" machine_mode=booted tar
+  local MACHINES=("${booted[@]}" sso)
   mkdir -p "$work/blocks"
   tar="$(base_system "" systemd,curl)" && machines_network || { skip "deployment: no base system or no network namespaces"; return; }
-  sed -i 's/sso.example$/& ci.example s3.example/' "/etc/netns/$ns"-*/hosts
   tools/package deb "$quorate" "$work/home" >/dev/null
-  machines_blocks docs/operations/deployment.md
+  deployment_follow docs/operations/deployment.md "$tar" "${booted[@]}"
+  deployment_results
+  deployment_services
+  echo "every command of both pages worked, under systemd"
+}
+
+# deployment_follow GUIDE BASE_SYSTEM MACHINE...: boots the machines, installs the package in $work/home, and runs the guide.
+deployment_follow() {
+  local name block
+  sed -i 's/sso.example$/& ci.example s3.example/' "/etc/netns/$ns"-*/hosts
+  machines_blocks "$1"
   deployment_company
-  for name in "${booted[@]}"; do
-    debian_boot "$name" "$tar"
+  for name in "${@:3}"; do
+    debian_boot "$name" "$2"
     cat "$work/company/ca.crt" >>"$work/roots/$name/etc/ssl/certs/ca-certificates.crt"
     deployment_check "$name" 'apt-get install -y ./quorate_*.deb'
     debian_preload_rocksdb "$name"
@@ -28,19 +37,23 @@ deployment() {
 
   for block in "$work"/blocks/*; do
     for name in $(machines_of "$block"); do
-      machine_variables=()
       case "$block:$name" in
         *.expect:*) continue ;;
         *.file.*) install -m 0600 "$block" "$work/machines/$name/${block##*.file.}"; continue ;;
-        *:job) machine_variables=(ACTIONS_ID_TOKEN_REQUEST_URL='https://ci.example/actions?version=2' ACTIONS_ID_TOKEN_REQUEST_TOKEN=job) ;&
-        *:laptop) cp "$work"/machines/admin/cluster/client/{*.policy,authority.crt} "$work/company/app.tar.gz" "$work/machines/$name" ;;
+        *:job | *:laptop)
+          cp "$work"/machines/admin/cluster/client/{*.policy,authority.crt} "$work/company/app.tar.gz" "$work/machines/$name" ;;
       esac
-      machines_run "$block" "$name"
+      deployment_run "$name" "$block"
     done
   done
-  deployment_results
-  deployment_services
-  echo "every command of both pages worked, under systemd"
+}
+
+# deployment_run MACHINE BLOCK. Only the job has a token of the CI system.
+deployment_run() {
+  local machine_variables=()
+  [ "$1" != job ] ||
+    machine_variables=(ACTIONS_ID_TOKEN_REQUEST_URL='https://ci.example/actions?version=2' ACTIONS_ID_TOKEN_REQUEST_TOKEN=job)
+  machines_run "$2" "$1"
 }
 
 # Starts the providers and the object store, and puts the store's bucket and credentials in place of the page's examples.
@@ -71,7 +84,6 @@ deployment_check() {
 
 # What the page promises, but does not show.
 deployment_results() {
-  machine_variables=()
   deployment_check admin 'quorate apply deployment.toml --dry-run' 'the cluster matches the file'
   deployment_check admin 'quorate hardening show' 'recovery'
   deployment_check job 'curl -fsS --retry 20 --retry-all-errors --retry-delay 1 https://ledger-1.example:7480/api/v2/checkpoint' 'ledger-1.example'

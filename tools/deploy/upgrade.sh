@@ -16,7 +16,7 @@ upgrade() {
     have openssl openssl && have npm npm && have jq jq ||
     { skip "upgrade: debootstrap, systemd-container, openssl, npm or jq is missing and cannot be installed"; return; }
   local booted=(ledger-{1..3} admin job laptop auditor outside) work="$work/upgrade" ns="$ns-upgrade" machine_mode=booted tar node name
-  local MACHINES=("${booted[@]}" sso) machine_variables=() stages=0
+  local MACHINES=("${booted[@]}" sso) stages=0
   mkdir -p "$work"/{blocks,page,previous}
   tar="$(base_system "" systemd,curl)" && machines_network || { skip "upgrade: no base system or no network namespaces"; return; }
   upgrade_deploy_previous
@@ -45,18 +45,10 @@ upgrade() {
   echo "the page led to $("$quorate" --version), with nothing lost and no refusal lifted"
 }
 
-# upgrade_run MACHINE BLOCK. Only the job has a token of the CI system.
-upgrade_run() {
-  local machine_variables=()
-  [ "$1" != job ] ||
-    machine_variables=(ACTIONS_ID_TOKEN_REQUEST_URL='https://ci.example/actions?version=2' ACTIONS_ID_TOKEN_REQUEST_TOKEN=job)
-  machines_run "$2" "$1"
-}
-
 # upgrade_on MACHINE COMMANDS. Their output is in $work/own.sh.out.
 upgrade_on() {
   echo "$2" >"$work/own.sh"
-  upgrade_run "$1" "$work/own.sh"
+  deployment_run "$1" "$work/own.sh"
 }
 
 # upgrade_step LABEL MACHINE [SED_SCRIPT] runs the page's block `sh @LABEL`.
@@ -64,7 +56,7 @@ upgrade_step() {
   local block="$work/page/$1.sh"
   sed -n "/^\`\`\`sh @$1\$/,/^\`\`\`\$/p" docs/operations/upgrade.md | sed "/^\`\`\`/d; ${3:-}" >"$block"
   [ -s "$block" ] || fail "the page has no block @$1"
-  upgrade_run "$2" "$block"
+  deployment_run "$2" "$block"
 }
 
 # upgrade_wait WHAT COMMAND...
@@ -88,32 +80,12 @@ upgrade_order() {
 }
 
 upgrade_deploy_previous() {
-  local name block
   git archive "$PREVIOUS_COMMIT" | tar -x -C "$work/previous"
   # That release's script does not tell rust-objcopy where LLVM is.
   LD_LIBRARY_PATH="$(rustc --print sysroot)/lib" CARGO_TARGET_DIR="$cache/.." \
     "$work/previous/tools/package" deb "$QUORATE_PREVIOUS_BIN" "$work/home" >/dev/null
   tools/package deb "$quorate" "$work/home/new" >/dev/null
-  sed -i 's/sso.example$/& ci.example s3.example/' "/etc/netns/$ns"-*/hosts
-  machines_blocks "$work/previous/docs/operations/deployment.md"
-  deployment_company
-  for name in "${booted[@]}"; do
-    debian_boot "$name" "$tar"
-    debian_preload_rocksdb "$name"
-    cat "$work/company/ca.crt" >>"$work/roots/$name/etc/ssl/certs/ca-certificates.crt"
-    upgrade_on "$name" 'dpkg -i ./quorate_*.deb'
-  done
-  cp "$work"/company/{tls.crt,tls.key,cosign.pub} "$work/machines/admin"
-  for block in "$work"/blocks/*; do
-    for name in $(machines_of "$block"); do
-      case "$block:$name" in
-        *.file.*) install -m 0600 "$block" "$work/machines/$name/${block##*.file.}"; continue ;;
-        *:job | *:laptop)
-          cp "$work"/machines/admin/cluster/client/{*.policy,authority.crt} "$work/company/app.tar.gz" "$work/machines/$name" ;;
-      esac
-      upgrade_run "$name" "$block"
-    done
-  done
+  deployment_follow "$work/previous/docs/operations/deployment.md" "$tar" "${booted[@]}"
 }
 
 # Starts the auditor and the writers. `packager` notarizes with the role writer alone, so it depends on the page's grant.
@@ -179,7 +151,7 @@ upgrade_record_artifacts() {
   upgrade_on job 'for file in *.tar; do quorate notarize -l builds $file --sbom ${file%.tar}.cdx.json; done'
   upgrade_on laptop 'quorate login; quorate notarize -l builds *.tar'
   upgrade_on job 'quorate authenticate *.tar --gate gate.toml'
-  # The provider's tokens last eight seconds, and a command that exits during a renewal loses the rotated refresh token.
+  # The provider's tokens last eight seconds, and the previous release loses its refresh token if it exits during a renewal.
   upgrade_on laptop "export QUORATE_LEDGER=builds
 quorate() { command quorate login && command quorate \"\$@\"; }
 quorate untrust untrust.tar
