@@ -143,8 +143,8 @@ wheels() {
   local tree python
   new_system wheels "" python3-venv || return 0
   # The library needs a newer Python than Debian's, which is installed only for the shared libraries that this one uses.
-  python="$(python3 -c 'import sys; print(sys.base_prefix)')"
-  [ "$python" = /usr ] || cp -a --parents "$python" "$tree"
+  python="$(realpath "$(python3 -c 'import sys; print(sys.base_prefix)')")"
+  [ "$python" = /usr ] || tar -C / -cf - "${python#/}" | tar -C "$tree" -xf -
   cp "$(dist_file "quorate_cli-*_$(uname -m).whl")" "$(dist_file "quorate-*_$(uname -m).whl")" "$tree/release"
   cp "$quorate" "$tree/release/server"
   inside wheels wheels_inside "$python"
