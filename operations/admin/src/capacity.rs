@@ -42,7 +42,6 @@ const SYSTEM_BYTES: u64 = 1_024 * MIB;
 /// Sent per entry between two nodes besides key and value: envelope, signatures, acknowledgements.
 const SENT_PER_ENTRY: u64 = 350;
 /// Certified single writes, and operations in batches of 1,000, with all three nodes and the load on 2 cores. Measured, and rounded.
-/// They are lower than the figures in docs/performance.md.
 const SINGLE_PER_SECOND: u64 = 5_000;
 const BATCHED_PER_SECOND: u64 = 38_000;
 /// The cache of the state tree that the plan counts, and what a key takes in it besides its own bytes, of which it may share some with
