@@ -25,6 +25,9 @@ const EQUIVOCATION: &str = "equivocation";
 /// How long something may take to show.
 const SOON: Duration = Duration::from_secs(20);
 
+/// How far ahead [`Lie::DatedAhead`] dates a block.
+const FORGED_LEAD: Duration = Duration::from_secs(120);
+
 /// A cluster whose node 3 is reached by the others through the liar.
 pub(crate) struct Scene {
     pub(crate) stage: Stage,
@@ -163,6 +166,12 @@ pub(crate) async fn a_block_dated_ahead(liar: &str) -> Row {
     // The others go on; when the lies end, the follower has what they have.
     scene.end_lies();
     scene.write(1).await;
+    // It refuses this leader's heartbeats until the forged date is plausible, and only a heartbeat may tell it of the last commit.
+    let start = now();
+    while scene.status_of(FOLLOWER)["lag"] != "0" {
+        assert!(now() - start < FORGED_LEAD, "node 3 stays behind:\n{}", scene.stage.cluster.log(FOLLOWER));
+        std::thread::sleep(Duration::from_millis(500));
+    }
     believe(&scene.stage.honest("all")).await;
     Row { lie: "a block dated far ahead", said: message(&line), evidence: None, named: Vec::new() }
 }
