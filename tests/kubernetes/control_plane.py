@@ -23,7 +23,7 @@ def start_component(work, program, *words):
 
 
 class ControlPlane:
-    def __init__(self, work, grace_period=GRACE_PERIOD, toleration=TOLERATION, plugins=()):
+    def __init__(self, work, grace_period=GRACE_PERIOD, toleration=TOLERATION):
         self.token, self.local = secrets.token_hex(16), threading.local()
         self.certificate, self.key = work / "server.crt", work / "server.key"
         run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=authority",
@@ -43,7 +43,7 @@ class ControlPlane:
         # Every Pod of every scenario has to meet the restricted Pod Security Standard.
         (work / "admission.json").write_text(json.dumps({
             "apiVersion": "apiserver.config.k8s.io/v1", "kind": "AdmissionConfiguration",
-            "plugins": [*plugins, {"name": "PodSecurity", "configuration": {
+            "plugins": [{"name": "PodSecurity", "configuration": {
                 "apiVersion": "pod-security.admission.config.k8s.io/v1", "kind": "PodSecurityConfiguration",
                 "defaults": {"enforce": "restricted", "warn": "restricted"},
             }}, *({"name": f"{kind}AdmissionWebhook", "configuration": webhooks} for kind in ["Mutating", "Validating"])],

@@ -2,7 +2,6 @@
 
 import argparse
 import json
-import secrets
 import ssl
 import time
 import urllib.request
@@ -22,7 +21,7 @@ MANIFESTS = ROOT / "deploy/kubernetes"
 PULL = [{"name": "registry"}]
 # All Pods share one emulated CPU, so the requests are small, the election timeout is long, and the Deployments have one replica.
 MEMBER = {
-    "origin": "ledger.example/prod", "hardened": True, "imagePullSecrets": PULL,
+    "origin": "ledger.example/prod", "imagePullSecrets": PULL,
     "resources": {"requests": {"cpu": "100m", "memory": "128Mi"}, "limits": {"memory": "512Mi"}},
     "config": "[raft]\nheartbeat_ms = 500\nelection_min_ms = 4000\nelection_max_ms = 8000\n",
 }
@@ -32,30 +31,17 @@ VALUES = {
     },
     "operator": {"replicas": 1, "imagePullSecrets": PULL},
     "admission": {
-        "enabled": True, "replicas": 1, "apiKeySecretName": "ledger-key-admission",
-        "tokenSecretName": "token", "listingTokenSecretName": "listing-token", "pullSecrets": {"shop": ["registry"]},
+        "enabled": True, "replicas": 1, "apiKeySecretName": "ledger-key-admission", "pullSecrets": {"shop": ["registry"]},
         "gates": {"production": 'ledger = "builds"\n[approvals]\nauthors = ["app"]\n'},
         "volumes": [{"name": "registry", "configMap": {"name": "registry"}}],
         "volumeMounts": [{"name": "registry", "mountPath": f"/etc/docker/certs.d/{PRIVATE}"}],
     },
 }
-TOKENS = ["token", "listing-token"]
 LISTING = "https://ledger-admission.default.svc:7480/admission/pods"
 CREATE = ["kubectl", "create", "-f", "-"]
 UNAVAILABLE = 3
 # The writes, the failed writes, and the longest in milliseconds.
 Writes = tuple[int, int, int]
-
-
-def webhook_credentials(work: Path) -> list[dict[str, object]]:
-    """Returns the API server's admission plugins, as docs/admission.md configures them."""
-    for name in TOKENS:
-        (work / name).write_text(secrets.token_hex(32))
-    user = {"name": "ledger-admission.default.svc:7480", "user": {"token": (work / "token").read_text()}}
-    (work / "webhooks.json").write_text(json.dumps({"apiVersion": "v1", "kind": "Config", "users": [user]}))
-    settings = {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "WebhookAdmissionConfiguration"}
-    settings["kubeConfigFile"] = str(work / "webhooks.json")
-    return [{"name": f"{kind}AdmissionWebhook", "configuration": settings} for kind in ["Mutating", "Validating"]]
 
 
 class World:
@@ -65,7 +51,7 @@ class World:
         names = Names(self.work)
         with open("/etc/hosts", "a") as hosts:
             hosts.write(f"{ADDRESS} {NAME}\n")
-        self.api = ControlPlane(self.work, grace_period=50, toleration=300, plugins=webhook_credentials(self.work))
+        self.api = ControlPlane(self.work, grace_period=50, toleration=300)
         names.start()
         names.publish({PRIVATE: HOST})
         self.registry = Registry(self.work)
@@ -100,8 +86,6 @@ def install(world: World) -> None:
     run("kubectl", "create", "namespace", "shop")
     for namespace in ["default", "shop"]:
         world.registry.create_pull_secret(namespace)
-    for name in TOKENS:
-        run("kubectl", "create", "secret", "generic", name, f"--from-file=token={name}")
     run("kubectl", "create", "configmap", "registry", f"--from-file={world.work}/ca.crt")
     run("helm", "install", "ledger", MANIFESTS / "chart", "-f", "-", input=json.dumps(VALUES))
     world.cluster.ready()
@@ -176,7 +160,7 @@ def untrust(world: World) -> None:
     until("both Pods have an Event", lambda: len(reported()) >= 2)
     assert reported() == {"early", "pinned"}
     tls = ssl.create_default_context(cadata=world.cluster.secret("admission", "ca.crt"))
-    request = urllib.request.Request(LISTING, headers={"Authorization": f"Bearer {(world.work / 'listing-token').read_text()}"})
+    request = urllib.request.Request(LISTING, headers={"Authorization": f"Bearer {world.cluster.secret('admission-listing-token', 'token')}"})
     with urllib.request.urlopen(request, context=tls) as response:
         listing = response.read().decode()
     assert all(f"untrusted shop/{name} " in listing for name in reported()) and "shop/fixed" not in listing, listing
