@@ -149,11 +149,12 @@ upgrade_record_artifacts() {
     affected: [{package: {ecosystem: "npm", name: "widget"}, ranges: [{type: "SEMVER", events: [{introduced: "0"}]}]}]}' >"$files/feed.json"
   for name in admin job laptop outside; do cp "$files"/* "$work/company/app.tar.gz" "$work/machines/$name"; done
   upgrade_on job 'for file in *.tar; do quorate notarize -l builds $file --sbom ${file%.tar}.cdx.json; done'
-  upgrade_on laptop 'quorate login; quorate notarize -l builds *.tar'
+  upgrade_on laptop 'sleep 1; quorate login; quorate notarize -l builds *.tar'
   upgrade_on job 'quorate authenticate *.tar --gate gate.toml'
   # The provider's tokens last eight seconds, and the previous release loses its refresh token if it exits during a renewal.
+  # Two logins within one second would get the same token, which is good for only one key.
   upgrade_on laptop "export QUORATE_LEDGER=builds
-quorate() { command quorate login && command quorate \"\$@\"; }
+quorate() { sleep 1; command quorate login && command quorate \"\$@\"; }
 quorate untrust untrust.tar
 quorate untrust pkg:npm/left-pad@1.3.0
 quorate untrust 'pkg:npm/tracelog@>=2.0.0,<2.15.0' --advisory DEMO-1
