@@ -1,29 +1,54 @@
 //! An administrator moves leadership without reaching the leader.
 
-use std::process::Command;
+use std::{net::SocketAddr, process::Command, time::Duration};
 
 use quorate_tests::{
     cluster::{Cluster, binary, free_ports, slow_elections},
     shell::{Ran, Shell, operate},
     writer::{self, Writers},
 };
+use tokio::{
+    io::{self, AsyncReadExt as _, AsyncWriteExt as _},
+    net::{TcpListener, TcpStream},
+};
 
-/// Restarts a node with a client port that nobody knows. Returns an administrator's shell that reaches it there.
-fn hide(cluster: &mut Cluster, id: u64) -> Shell {
+/// Restarts a node with a client port that nobody knows, and returns that port.
+fn hide(cluster: &mut Cluster, id: u64) -> u16 {
     let [port] = free_ports();
     cluster.terminate(id);
     cluster
         .start_node_by(id, Command::new(binary()).env("QUORATE_LISTEN__CLIENT", format!("127.0.0.1:{port}")));
     cluster.wait_ready();
-    Shell::of(cluster)
-        .operator()
-        .with("QUORATE_ENDPOINTS", format!("https://127.0.0.1:{port}"))
-        .with("QUORATE_TRUST_DIR", cluster.path().join(format!("trust-{port}")))
+    port
 }
 
-/// Makes a node the leader, and unreachable for other clients.
-fn hide_leader(cluster: &mut Cluster, id: u64) {
-    done(hide(cluster, id).run(["member", "transfer", &id.to_string()]));
+/// Makes a node the leader, and unreachable for other clients. Returns its client port.
+fn hide_leader(cluster: &mut Cluster, id: u64) -> u16 {
+    let port = hide(cluster, id);
+    let shell = Shell::of(cluster)
+        .operator()
+        .with("QUORATE_ENDPOINTS", format!("https://127.0.0.1:{port}"))
+        .with("QUORATE_TRUST_DIR", cluster.path().join(format!("trust-{port}")));
+    done(shell.run(["member", "transfer", &id.to_string()]));
+    port
+}
+
+/// Forwards connections to a node, and delivers its answers so late that a client asks the other nodes who leads.
+async fn delay_answers(listener: TcpListener, node: SocketAddr) -> io::Result<()> {
+    loop {
+        let (mut requests, mut client) = listener.accept().await?.0.into_split();
+        let (mut answers, mut node) = TcpStream::connect(node).await?.into_split();
+        tokio::spawn(async move { io::copy(&mut requests, &mut node).await });
+        tokio::spawn(async move {
+            let mut bytes = Vec::with_capacity(64 << 10);
+            while answers.read_buf(&mut bytes).await? > 0 {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+                client.write_all(&bytes).await?;
+                bytes.clear();
+            }
+            io::Result::Ok(())
+        });
+    }
 }
 
 #[track_caller]
@@ -45,6 +70,19 @@ async fn one_reachable_follower_is_enough_to_move_leadership() {
     fails(shell.run(["put", "key", "value", "--timeout", "5s"]), "`quorate member transfer`");
     assert_eq!(shell.run(["member", "transfer", "-o", "json"]).document()["leader"], "2");
     done(shell.run(["put", "key", "value"]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leadership_moves_once_although_the_answer_is_late() {
+    let mut cluster = Cluster::start_with(3, slow_elections);
+    let port = hide_leader(&mut cluster, 1);
+    let listener = TcpListener::bind(cluster.nodes[&1].client).await.unwrap();
+    tokio::spawn(delay_answers(listener, ([127, 0, 0, 1], port).into()));
+    let term = || [2, 3].map(|id| cluster.metric(id, &["quorate_raft_term"])).into_iter().max().unwrap();
+    let before = term();
+    let moved = Shell::of(&cluster).operator().run("member transfer --timeout 60s -o json".split(' '));
+    assert_ne!(moved.document()["leader"], "1");
+    assert_eq!(term(), before + 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,6 +1,7 @@
 //! Moves leadership, also when the leader is unreachable or does not cooperate. The responses are not proven.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -12,7 +13,8 @@ use quorate_proto::v1;
 use super::members::Admin;
 use crate::error::{Error, Outcome};
 use crate::random;
-use crate::transport::{Route, Rpc as _};
+use crate::routing::Answered;
+use crate::transport::{Failure, Link, Route, Rpc};
 
 /// How long the remaining nodes have to respond once enough nodes have.
 const STRAGGLERS: Duration = Duration::from_secs(1);
@@ -38,27 +40,39 @@ impl Admin {
     /// [`Error::Rejected`] says why this is not possible.
     pub async fn transfer_leadership(&self, to: Option<NodeId>) -> Result<NodeId, Error> {
         let deadline = self.0.deadline();
-        if to.is_none() {
-            match self.request_transfer(None, Deadline::after(self.0.shared.settings.timeout / 2)).await {
-                Err(Error::Unavailable { .. }) => {}
-                result => return result,
-            }
-            if let Some(leader) = self.transfer_to_any_follower(deadline).await {
-                return Ok(leader);
-            }
+        if let Some(to) = to {
+            let request = v1::TransferLeadershipRequest { node_id: to.get() };
+            return Ok(NodeId::new(self.0.shared.replicas.call(&request, deadline).await?.response.leader));
         }
-        self.request_transfer(to, deadline).await
+        let mut old = None;
+        match self.ask_to_hand_over(&mut old, Deadline::after(self.0.shared.settings.timeout / 2)).await {
+            Err(Error::Unavailable { .. }) => {}
+            result => return result,
+        }
+        if let Some(leader) = self.transfer_to_any_follower(old, deadline).await {
+            return Ok(leader);
+        }
+        self.ask_to_hand_over(&mut old, deadline).await
     }
 
-    async fn request_transfer(&self, to: Option<NodeId>, deadline: Deadline) -> Result<NodeId, Error> {
-        let request = v1::TransferLeadershipRequest { node_id: to.map_or(0, NodeId::get) };
-        Ok(NodeId::new(self.0.shared.replicas.call(&request, deadline).await?.response.leader))
+    /// Asks the leader to choose a successor, unless it is the successor of `old`, the leader that was asked first.
+    ///
+    /// The request bypasses the usual retries. They would repeat it at the new leader, which might hand leadership straight back.
+    async fn ask_to_hand_over(&self, old: &mut Option<NodeId>, deadline: Deadline) -> Result<NodeId, Error> {
+        let Answered { response: leader, replica } = self.0.shared.replicas.call(&WhoLeads, deadline).await?;
+        if *old.get_or_insert(leader) != leader {
+            return Ok(leader);
+        }
+        let request = v1::TransferLeadershipRequest { node_id: 0 };
+        let answer = request.send(&replica, deadline.remaining().unwrap_or_default()).await;
+        Ok(NodeId::new(answer.map_err(|failure| failure.into_error(1, Outcome::Unknown))?.leader))
     }
 
     /// Asks the followers to take over, in random order so that none can favour itself. The leader checks their progress.
-    async fn transfer_to_any_follower(&self, deadline: Deadline) -> Option<NodeId> {
+    async fn transfer_to_any_follower(&self, old: Option<NodeId>, deadline: Deadline) -> Option<NodeId> {
         let replicas = &self.0.shared.replicas;
         let mut followers = replicas.followers().await;
+        followers.retain(|node| Some(*node) != old);
         followers.sort_by_cached_key(|_| random::below(u64::MAX));
         for node in followers {
             let Some(position) = replicas.locate(node).await else { continue };
@@ -115,6 +129,29 @@ impl Admin {
 
     fn policy_members(&self) -> BTreeSet<NodeId> {
         self.0.policy().keys().iter().filter_map(|key| self.0.cluster().node_of(key.name())).collect()
+    }
+}
+
+/// A request that only the leader answers, with its ID.
+#[derive(Clone)]
+struct WhoLeads;
+
+impl Rpc for WhoLeads {
+    type Response = NodeId;
+
+    const ROUTE: Route = Route::Leader;
+    const IS_CHANGE: bool = false;
+
+    async fn send_on(self, link: &Arc<Link>, timeout: Duration) -> Result<NodeId, Failure> {
+        let members = v1::ListMembersRequest {}.send_on(link, timeout).await?;
+        if members.leader == members.node_id {
+            Ok(NodeId::new(members.leader))
+        } else {
+            Err(Failure::NotLeader {
+                leader: None,
+                message: format!("node {} knows no leader", members.node_id),
+            })
+        }
     }
 }
 

@@ -16,7 +16,6 @@ mod rpc;
 pub(crate) use connect::{Connector, Dialling, EndpointAddress};
 pub(crate) use diagnostics::Diagnostics;
 pub(crate) use failure::Failure;
-#[cfg(test)]
 pub(crate) use link::Link;
 pub(crate) use replica::Replica;
 pub(crate) use rpc::{EntryStream, FeedStream, HealthCheck, Route, Rpc, Signed, StreamableCommit};
