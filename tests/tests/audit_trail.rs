@@ -82,6 +82,24 @@ fn actions_are_recorded_before_they_are_done_and_outlive_a_restore() {
 }
 
 #[test]
+fn an_action_is_recorded_although_its_caller_stops_waiting() {
+    let mut cluster = closed();
+    let operator = Shell::of(&cluster).operator();
+    add(&operator, "ci", "writer", "default");
+    has_actions(&operator, &["operator access done"]);
+    // The remaining follower deposes the leader at once, and then waits for a successor that cannot be elected.
+    let follower = a_follower(&cluster);
+    let [other, leader] = [follower % 3 + 1, (follower + 1) % 3 + 1];
+    cluster.kill(other);
+    cluster.kill(leader);
+    assert_ne!(operator.run(["member", "depose", &leader.to_string(), "--timeout", "3s"]).code, 0);
+    cluster.start_node(other);
+    cluster.start_node(leader);
+    cluster.wait_ready();
+    has_actions(&operator, &["operator access done", "operator depose unknown"]);
+}
+
+#[test]
 fn a_follower_has_its_denials_written_before_it_stops() {
     let mut cluster = closed();
     let operator = Shell::of(&cluster).operator();

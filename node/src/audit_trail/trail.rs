@@ -16,7 +16,7 @@ use quorate_core::{
 };
 use quorate_ledger::{block::Request, outcome::RequestOutcome, system::ledger_key};
 use serde_json::Value;
-use tokio::sync::Semaphore;
+use tokio::{sync::Semaphore, task::JoinHandle};
 
 use super::denials::Denials;
 use crate::{
@@ -114,10 +114,15 @@ impl AuditTrail {
         self.put(&record.key, record.value.to_string()).await
     }
 
-    /// Writes a record through whoever leads. Waits only a moment, and then goes on trying for as long as this node runs.
+    /// Like [`Self::write_later`], but waits a moment for the record to be written.
     pub(crate) async fn write_soon(&self, record: Record) {
+        drop(tokio::time::timeout(PATIENCE, self.write_later(record)).await);
+    }
+
+    /// Writes a record through whoever leads, and keeps trying for as long as this node runs.
+    pub(crate) fn write_later(&self, record: Record) -> JoinHandle<()> {
         let trail = self.clone();
-        let writing = tokio::spawn(async move {
+        tokio::spawn(async move {
             let Ok(_place) = trail.0.waiting.try_acquire() else {
                 return lost(&record.key, &record.value.to_string(), "too many records wait for a leader");
             };
@@ -126,8 +131,7 @@ impl AuditTrail {
                 tokio::time::sleep(pause).await;
                 pause = pause.saturating_mul(2).min(DENIALS_EVERY);
             }
-        });
-        drop(tokio::time::timeout(PATIENCE, writing).await);
+        })
     }
 
     async fn try_write(&self, record: &Record) -> bool {

@@ -17,6 +17,7 @@ use quorate_core::{
     },
 };
 use quorate_proto::{convert, v1};
+use scopeguard::ScopeGuard;
 use serde_json::{Value, json};
 
 use crate::{
@@ -206,12 +207,19 @@ impl Api {
         work: impl Future<Output = Result<A, Problem>>,
     ) -> Result<A, Problem> {
         let Some(trail) = &self.parts().audit_trail else { return work.await };
-        let mut record = trail.record("actions", action.record(caller, "unknown"));
+        let record = trail.record("actions", action.record(caller, "unknown"));
         let is_begun = action.is_recorded_first && (self.keeps_trail() || action.name == ERASE);
         if is_begun {
             trail.write_now(&record).await?;
         }
+        // A call is dropped when its caller hangs up or its time ends, but the action may have taken effect by then.
+        let record = scopeguard::guard(record, |record| {
+            if !is_begun && self.keeps_trail() {
+                trail.write_later(record);
+            }
+        });
         let result = work.await;
+        let mut record = ScopeGuard::into_inner(record);
         let outcome = outcome(&result);
         // Who is sent on to the leader asks again there.
         if is_begun || (self.keeps_trail() && outcome != "not_leader") {
