@@ -43,7 +43,7 @@ const SYSTEM_BYTES: u64 = 1_024 * MIB;
 const SENT_PER_ENTRY: u64 = 350;
 /// Certified single writes, and operations in batches of 1,000, with all three nodes and the load on 2 cores. Measured, and rounded.
 const SINGLE_PER_SECOND: u64 = 5_000;
-const BATCHED_PER_SECOND: u64 = 38_000;
+const BATCHED_PER_SECOND: u64 = 25_000;
 /// The cache of the state tree that the plan counts, and what a key takes in it besides its own bytes, of which it may share some with
 /// its neighbours (docs/operations/sizing.md).
 const CACHE_BYTES: u64 = 128 * MIB;
@@ -196,7 +196,7 @@ fn warnings(load: &Workload, keys: u64) -> Vec<String> {
     let mut warnings = Vec::new();
     if load.entries_per_second > BATCHED_PER_SECOND {
         warnings.push(format!(
-            "{} entries per second is more than was ever measured ({BATCHED_PER_SECOND}, in batches of 1,000): \
+            "{} entries per second is more than was measured on 2 cores ({BATCHED_PER_SECOND}, in batches of 1,000): \
              divide the ledgers among several clusters",
             load.entries_per_second
         ));
@@ -315,7 +315,7 @@ mod tests {
             assert!(warnings.iter().any(|warning| warning.contains(words)), "{warnings:?}");
         };
         has(&load(5_000, 100, 1), "batches");
-        has(&load(50_000, 100, 1), "ever measured");
+        has(&load(50_000, 100, 1), "several clusters");
         has(&load(100, 100, 365), "state_cache_bytes, by about 87 bytes");
         has(&Workload { key_bytes: 200, ..load(10, 100, 1) }, "about 526344 keys");
         has(&load(200, 100, 365), "250 million entries or 250 GiB after 14 days");
