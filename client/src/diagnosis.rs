@@ -117,7 +117,7 @@ fn not_found(reason: &str) -> Diagnosis<'_> {
 fn denied(reason: &str) -> Diagnosis<'_> {
     let next = match reason {
         SEALED => {
-            "the role builder can only add records and documents; ask a notary or an administrator to make this change"
+            "ask an administrator for the role that this write requires, or ask a notary to make the change"
         }
         "operator_only" => {
             "repeat it with --cert operator/operator.crt --cert-key operator/operator.key, from the directory that `quorate \

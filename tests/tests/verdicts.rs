@@ -93,6 +93,9 @@ fn a_key_that_may_only_write_neither_trusts_nor_lifts() {
     run(&shell, 0, "quorate access close --yes && quorate untrust a");
     let writer = "env -u QUORATE_CERT -u QUORATE_CERT_KEY QUORATE_API_KEY_FILE=logs.key quorate";
     run(&shell, 1, &format!("{writer} notarize b"));
+    run(&shell, 0, "quorate access grant logs --role reader --ledger default");
+    let refused = run(&shell, 1, &format!("{writer} notarize b")).stderr;
+    assert!(refused.contains("ask an administrator for the role builder"), "{refused}");
     for (name, code) in [("a", 20), ("b", 21)] {
         let key = &run(&shell, 0, &format!("sha256sum < {name}")).stdout[..64];
         let record = json!({"Name": name, "Kind": "file", "Size": 2, "Hash": key, "Status": "trusted"});

@@ -49,9 +49,9 @@ impl Diagnose for Error {
 fn incomplete(source: &Error) -> Diagnosis<'_> {
     const REPEAT: &str = "fix the cause and run the same command again; artifacts that are already recorded get a second \
                           record, which is harmless";
-    const SEALED: &str = "ask a notary or an administrator: the role builder cannot untrust, unsupport or change a sealed \
-                          record. If `quorate explain ARTIFACT` shows no untrust, an earlier client left its seal behind, \
-                          which a notary removes with `quorate notarize ARTIFACT --retrust`";
+    const SEALED: &str = "ask an administrator for the role builder to notarize, or ask a notary to untrust, unsupport or \
+                          change a sealed record. If a record is sealed although `quorate explain ARTIFACT` shows no \
+                          untrust, a notary removes the seal with `quorate notarize ARTIFACT --retrust`";
     match source {
         Error::Client(error) if error.is_sealed() => source.diagnose().advise(SEALED),
         Error::Client(error) if error.lacks_authority() => source.diagnose(),
